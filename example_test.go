@@ -601,3 +601,26 @@ func newMux() *mw.Mux {
 	})
 	return mux
 }
+
+// A handler uses a stored password, which is masked in its result.
+func ExampleSecret() {
+	var login = mw.Define[string, string]("login", mw.Secret("DB_PASSWORD"))
+	mux := mw.NewMux()
+	login.Handle(mux, func(ctx context.Context, user string) (string, error) {
+		password := mw.SecretValue(ctx, "DB_PASSWORD")
+		return fmt.Sprintf("%s:%s has %d bytes", user, password, len(password)), nil
+	})
+	defer serve(mux)()
+
+	if err := client.SetSecret(ctx, "DB_PASSWORD", "correct-horse"); err != nil { // or: mw secret set DB_PASSWORD
+		fmt.Println(err)
+		return
+	}
+	task, err := login.Submit(ctx, client, "ann")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(task.Wait(ctx))
+	// Output: ann:*** has 13 bytes <nil>
+}

@@ -92,12 +92,13 @@ type attemptKey struct{}
 type attempt struct {
 	info      Info
 	payload   json.RawMessage
+	secrets   map[string]string
 	result    []byte // the encoded result
 	maxResult int    // size limit for result, in bytes
 }
 
 func newAttempt(kind string, t worker.Task) *attempt {
-	a := &attempt{payload: t.Payload, maxResult: MaxResult, info: Info{
+	a := &attempt{payload: t.Payload, secrets: t.Secrets, maxResult: MaxResult, info: Info{
 		ID: string(t.ID), Kind: kind, Attempt: t.Attempt, Key: t.Key, IdempotencyKey: t.IdempotencyKey,
 		Fence: t.Fence, Worker: t.Worker, Deadline: t.Deadline,
 	}}

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/mwqueue/mw/coordinator/zkconn"
+	"github.com/mwqueue/mw/internal/secret"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -134,8 +135,8 @@ func (s *Session) EnsureTree(ctx context.Context) error {
 	}
 	closed := s.acls.enforced()
 	for _, root := range task.Roots() {
-		// Without access control, /locks and /groups are created on demand.
-		if (root == task.LocksPath || root == task.GroupsPath) && !closed {
+		// Without access control, /locks, /groups and /secrets are created on demand.
+		if (root == task.LocksPath || root == task.GroupsPath || root == secret.SharedPath) && !closed {
 			continue
 		}
 		err := s.writer.ensure(ctx, root)

@@ -79,6 +79,8 @@ func TestCrashAtEveryWrite(t *testing.T) {
 var uncoveredWrites = map[string]string{
 	"client create /locks": "package coordinator tests locks and groups under faults", "client delete /locks": "see /locks",
 	"client create /groups": "see /locks", "client delete /groups": "see /locks",
+	"master create /private-secrets": "idempotent writes that change no task, like those to /secrets", "master delete /private-secrets": "no operation deletes an owner's znode",
+	"master create /private-secrets/*": "see /private-secrets", "master delete /private-secrets/*": "see /private-secrets", "master set /private-secrets/*/*": "see /private-secrets",
 	"master delete /removals": "needs 1,000 removals; it is part of the transaction that creates a removal record",
 	"master set /health/*":    "needs a broken worker, and changes no task; package master tests a failover during a quarantine",
 	"master create /health":   "see /health/*", "master delete /health": "see /health/*",

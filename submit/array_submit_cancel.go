@@ -89,6 +89,10 @@ func (c *Client) SubmitArray(ctx context.Context, spec task.Spec, e Elements) (*
 	if err := spec.Validate(); err != nil { // validate first, because the array's Count is used below
 		return nil, fmt.Errorf("submit: %w", err)
 	}
+	spec, err := c.seal(ctx, spec, e.Values)
+	if err != nil {
+		return nil, err
+	}
 	h, err := c.Submit(ctx, spec)
 	if err != nil {
 		return nil, err
@@ -257,7 +261,10 @@ func hasUnfinished(p *array.Progress, r array.Range) bool {
 // elements with their original numbers and values. The ranges must be sorted and must not overlap.
 func (a *Array) Again(ctx context.Context, some []array.Range) (task.Array, Elements, error) {
 	shape := *a.Spec.Array
-	shape.Values, shape.Digest = nil, ""
+	if shape.Digest = ""; a.Spec.Seal != "" { // the seal covers the stored blocks
+		blocks, err := a.storedValues(ctx)
+		return shape, Elements{Values: blocks, Chosen: some}, err
+	}
 	var packed array.Values
 	position, next := 0, 0 // position of the current value, and index of the next range to check
 	for k := range a.Spec.Array.Values {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/caller"
+	"github.com/mwqueue/mw/internal/seal"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -252,6 +253,7 @@ func (t *groupSubmit) findExisting(ctx context.Context) error {
 func equalExceptDependencies(a, b task.Spec) bool {
 	for _, s := range []*task.Spec{&a, &b} {
 		s.After, s.HeldWith, s.Requires, s.Owner, s.Key = nil, "", nil, "", caller.UnscopedKey(s.Key)
+		*s = seal.Remove(*s)
 		if s.Array != nil {
 			shape := *s.Array
 			shape.Digest, shape.Chosen = "", false

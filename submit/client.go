@@ -11,6 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/backlog"
+	"github.com/mwqueue/mw/internal/seal"
 	"github.com/mwqueue/mw/submit/internal/coalesce"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
@@ -76,6 +77,8 @@ type Client struct {
 	singles     coalesce.Coalescer[singleCreate, createResult] // batches single-task submits that have no idempotency key
 	completions coalesce.Coalescer[task.ID, completion]        // batches reads of task results
 	leader      coalesce.Coalescer[struct{}, leaderInfo]       // batches reads of the master's term
+
+	sealKey seal.KeyCache
 
 	chrootSeen   atomic.Bool // the chroot is known to exist
 	fullLogged   atomic.Bool // a wait for room has been logged

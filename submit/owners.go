@@ -24,7 +24,10 @@ func (c *Client) owned(ctx context.Context, specs ...task.Spec) []task.Spec {
 	}
 	owned := make([]task.Spec, len(specs))
 	for i, spec := range specs {
-		spec.Owner, spec.Key = id.Owner(spec.Owner), caller.ScopedKey(ctx, spec.Key)
+		if spec.RetryRoot == "" { // a retry keeps its original's owner, which the seal covers
+			spec.Owner = id.Owner(spec.Owner)
+		}
+		spec.Key = caller.ScopedKey(ctx, spec.Key)
 		owned[i] = spec
 	}
 	return owned

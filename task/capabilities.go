@@ -8,6 +8,7 @@ import (
 	"github.com/mwqueue/mw/internal/backlog"
 	"github.com/mwqueue/mw/internal/bulk"
 	"github.com/mwqueue/mw/internal/cronsyntax"
+	"github.com/mwqueue/mw/internal/secret"
 )
 
 // Words returns the capabilities of this version of mw: the values that it supports in
@@ -15,7 +16,7 @@ import (
 // If a new spec field must not be ignored by older versions, it needs a new capability.
 func Words() []string {
 	return []string{"requires", wordStdin, wordQueue, wordAfter, wordRetry, wordOnce, wordExpire, wordHeld, wordNeeds, wordAt, wordHooks, wordHeldWith, WordDrain, WordSchedule, WordArray, bulk.Capability, backlog.Capability,
-		wordShell, WordAfterRetries, cronsyntax.Capability}
+		wordShell, secret.Capability, WordAfterRetries, cronsyntax.Capability}
 }
 
 const (
@@ -66,6 +67,7 @@ func (s Spec) WithRequires() Spec {
 		{wordNeeds, len(s.On)+len(s.Needs) > 0},
 		{wordAt, s.Delay > 0 || !s.At.IsZero()},
 		{wordHooks, s.OnSuccess != nil || s.OnFailure != nil},
+		{secret.Capability, s.usesSecrets()},
 		{WordArray, s.Array != nil},
 		{wordHeldWith, s.HeldWith != "" || s.Control == ControlStart},
 	} {

@@ -59,5 +59,5 @@ func (s Spec) withoutAmbient() Spec {
 		s.PathPrefix, s.Env = "", maps.Clone(s.Env)
 		maps.DeleteFunc(s.Env, func(name, _ string) bool { _, is := shellsyntax.FunctionName(name); return is })
 	}
-	return s
+	return s.withoutSeals()
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/internal/backlog"
 	"github.com/mwqueue/mw/internal/bulk"
 	"github.com/mwqueue/mw/internal/deaths"
+	"github.com/mwqueue/mw/internal/secret"
 	"github.com/mwqueue/mw/internal/workerhealth"
 )
 
@@ -123,6 +124,14 @@ var accessTable = []struct {
 
 	{TokensPath, Access{Read: RoleMaster, Create: RoleMaster, Delete: RoleMaster}},
 	{TokensPath + "/*", Access{Read: RoleMaster}},
+	// Clients may replace a shared secret, but cannot read it. Masters manage private secrets for the
+	// users of the HTTP API.
+	{secret.SharedPath, Access{Read: RoleViewer, Create: RoleClient, Delete: RoleClient}},
+	{secret.Path("", "*"), Access{Read: RoleWorker, Write: RoleClient}},
+	{secret.PrivatePath, Access{Read: RoleWorker, Create: RoleMaster, Delete: RoleMaster}},
+	{secret.Dir("*"), Access{Read: RoleWorker, Create: RoleMaster, Delete: RoleMaster}},
+	{secret.Path("*", "*"), Access{Read: RoleWorker, Write: RoleMaster}},
+	{secret.KeyPath, Access{Read: RoleWorker}},
 
 	{LocksPath, Access{Read: RoleViewer, Create: RoleClient, Delete: RoleClient}},
 	{GroupsPath, Access{Read: RoleViewer, Create: RoleClient, Delete: RoleClient}},

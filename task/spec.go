@@ -41,6 +41,14 @@ type Spec struct {
 	// of identity. Older masters ignore it.
 	Owner string `json:"owner,omitempty"`
 
+	// Seal proves that Owner submitted the task. A master sets it for a task that arrives with a
+	// token. It becomes invalid if a field that determines what runs is changed.
+	Seal string `json:"seal,omitempty"`
+
+	// Secrets maps environment variables to the names of stored secrets. The worker reads the values
+	// before each attempt, and masks them in the attempt's output, result, progress and error.
+	Secrets map[string]string `json:"secrets,omitempty"`
+
 	// Interpreter is the shell that runs Shell with -c, as a program name or path. By default, the
 	// worker uses bash if the line has bash syntax, and otherwise sh.
 	Interpreter string `json:"interpreter,omitempty"`
@@ -190,6 +198,8 @@ func (s *Spec) scan(name, value []byte) bool {
 		return scanString(value, &s.Name)
 	case "owner":
 		return scanString(value, &s.Owner)
+	case "seal":
+		return scanString(value, &s.Seal)
 	case "dir":
 		return scanString(value, &s.Dir)
 	case "priority":
@@ -225,13 +235,14 @@ func (s Spec) Encode() []byte {
 	o.compact("payload", s.Payload)
 	o.text("name", s.Name)
 	o.text("owner", s.Owner)
+	o.text("seal", s.Seal)
 	return o.end()
 }
 
 // isSimple reports whether the spec sets no fields other than Key, Shell, Argv, Handler, Payload,
-// Name and Owner.
+// Name, Owner and Seal.
 func (s *Spec) isSimple() bool {
-	return s.Interpreter == "" && s.PathPrefix == "" &&
+	return s.Interpreter == "" && s.PathPrefix == "" && s.Secrets == nil &&
 		!s.Unique && s.KeyFor == 0 && s.Env == nil && s.Dir == "" && s.Stdin == nil && s.Timeout == 0 && s.Priority == 0 &&
 		s.Queue == "" && s.On == nil && s.Needs == nil && s.After == nil && !s.Held && s.HeldWith == "" && s.Control == "" &&
 		s.Task == "" && s.Retries == 0 && s.Backoff == Backoff{} && s.RetryOn == nil && s.FailOn == nil && s.At.IsZero() &&
@@ -282,7 +293,7 @@ func (s Spec) Validate() error {
 			return fmt.Errorf("task: spec: %w", err)
 		}
 	}
-	if err := cmp.Or(s.validateOwner(), s.validateInterpreter(), s.validateEnv(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray()); err != nil {
+	if err := cmp.Or(s.validateOwner(), s.validateInterpreter(), s.validateEnv(), s.validateSecrets(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray()); err != nil {
 		return err
 	}
 	return s.validateText()

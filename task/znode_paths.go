@@ -4,6 +4,8 @@ import (
 	"math"
 	"strconv"
 	"strings"
+
+	"github.com/mwqueue/mw/internal/secret"
 )
 
 // The queue's top-level znodes.
@@ -29,7 +31,7 @@ const (
 
 // Roots returns the top-level znodes that every queue has, in creation order.
 func Roots() []string {
-	return []string{WorkersPath, TasksPath, KeysPath, QueuesPath, LimitsPath, SchedulesPath, AssignPath, LocksPath, GroupsPath}
+	return []string{WorkersPath, TasksPath, KeysPath, QueuesPath, LimitsPath, SchedulesPath, AssignPath, LocksPath, GroupsPath, secret.SharedPath}
 }
 
 // Znode names and parts of names.

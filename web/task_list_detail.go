@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
@@ -168,6 +169,7 @@ func specFields(s task.Spec) [][2]string {
 			all[len(all)-1][1] += " " + name
 		}
 	}
+	add("secrets", strings.Join(slices.Sorted(maps.Values(s.Secrets)), " "))
 	add("timeout", time.Duration(s.Timeout).String())
 	add("priority", fmt.Sprint(s.Priority))
 	add("retries", fmt.Sprint(s.Retries))

@@ -9,20 +9,21 @@ import (
 
 	"github.com/mwqueue/mw/internal/shellsyntax"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/worker/account"
 )
 
 const systemShell = "/bin/sh"
 
 // commandOf returns the executable and the arguments that run a task's command with the environment
 // env in the directory dir. It first applies the task's PathPrefix to env, in place.
-func (d *directory) commandOf(s *task.Spec, env []string, dir string) (path string, argv []string, err error) {
+func commandOf(user *account.Account, s *task.Spec, env []string, dir string) (path string, argv []string, err error) {
 	prependPath(env, s.PathPrefix)
 	find := func(name string) (path string, err error) {
 		if filepath.IsAbs(name) { // diagnoseStartError handles a missing file
 			return name, nil
 		}
-		err = d.runAs.Do(func() (err error) {
-			path, err = lookPath(d.runAs, name, lookupEnv(env, "PATH"), dir)
+		err = user.Do(func() (err error) {
+			path, err = lookPath(user, name, lookupEnv(env, "PATH"), dir)
 			return err
 		})
 		return path, err
@@ -52,7 +53,7 @@ func (d *directory) commandOf(s *task.Spec, env []string, dir string) (path stri
 	if feature != "" {
 		if path, err = find("bash"); err != nil { // The task may have its own PATH.
 			path = "/bin/bash"
-			err = d.runAs.Do(func() error { return checkExecutable(d.runAs, path) })
+			err = user.Do(func() error { return checkExecutable(user, path) })
 		}
 		// Without --norc, bash reads ~/.bashrc if it appears to have been started by sshd.
 		switch {

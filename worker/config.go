@@ -129,6 +129,12 @@ type Config struct {
 	// process. Default: the worker's own user.
 	RunAs string
 
+	// RunAsOwner runs commands and handler programs as the local account that has the name of the
+	// task's verified owner, unless that is root or a system account. A task without a verified
+	// owner runs as RunAs or, if RunAs is empty, not on this worker. The requirements and the effects
+	// are otherwise those of RunAs, but Listen never serves output.
+	RunAsOwner bool
+
 	// HookEnv is added to the environment of hook commands, so that they can connect to the
 	// cluster. See [task.Spec.Hook]. Other commands receive only the entries MW_SERVERS and
 	// MW_ACCESS=none. MW_SERVERS defaults to the servers in Coordinator.

@@ -43,7 +43,9 @@ type directory struct {
 	id      string // ID of the data directory
 	store   string // ID of the directory that holds the output: this directory or Config.Keep
 	log     zerolog.Logger
-	runAs   *account.Account // the user that runs commands; nil for the worker's own user
+	runAs   *account.Account // Config.RunAs or standIn; nil if commands run as the worker's own user
+
+	outputDir string // the directory of the outputs field
 
 	pool scratchPool
 
@@ -93,8 +95,9 @@ func (d *directory) openOutputs(cfg Config) error {
 	restricted := d.runAs != nil || cfg.Coordinator.Identities != nil // true if some local users must not read output
 	d.outputs, err = output.Open(output.Config{
 		Dir: dir, Shared: cfg.Keep, Limit: cfg.OutputLimit, Total: cfg.OutputTotal, Age: cfg.OutputAge, Log: cfg.Log,
-		Whole: len(cfg.Guard) == 0, Private: restricted && cfg.Listen == defaultListen,
+		Whole: len(cfg.Guard) == 0, Private: cfg.RunAsOwner || restricted && cfg.Listen == defaultListen,
 	})
+	d.outputDir = dir
 	d.disk, d.shared = newDiskHealth(cfg.Dir, dir, d.outputs), cfg.Keep != ""
 	if err == nil {
 		err = wrapRunAs(d.runAs.CheckFixed(dir)) // The run-as user may own dir if an earlier worker ran as that user.

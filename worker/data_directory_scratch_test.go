@@ -102,7 +102,7 @@ func TestScratchIsRemovedRecursively(t *testing.T) {
 
 func mustTakeScratch(t *testing.T, d *directory) *scratch {
 	t.Helper()
-	s, err := d.takeScratch()
+	s, err := d.takeScratch(d.runAs)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -91,7 +91,7 @@ func (w *Worker) prepareAfterDir(ctx context.Context, a *attempt) error {
 		err = os.Chtimes(a.afterDir, time.Time{}, untouchedTime)
 	}
 	if err == nil {
-		err = w.dir.chownAll(a.afterDir)
+		err = chownAll(a.runAs(), a.afterDir)
 	}
 	if err != nil {
 		_ = output.RemoveTree(a.afterDir) // an incomplete directory must not be reused

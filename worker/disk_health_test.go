@@ -40,7 +40,7 @@ func TestDiskFaultsStopStartsAndExcuseFailures(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer d.close()
-			s, err := d.takeScratch()
+			s, err := d.takeScratch(d.runAs)
 			if err = errors.Join(err, d.disk.checkBefore(&tt.attempt)); err != nil {
 				t.Fatal(err)
 			}

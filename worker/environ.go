@@ -19,8 +19,8 @@ import (
 // defaultPath is the PATH of commands if the worker's environment has none.
 const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-// environ returns a command's sorted environment. The spec's variables override base, and these
-// variables override both:
+// environ returns a command's sorted environment. The spec's variables and secrets override base,
+// and these variables override all others:
 //
 //	MW_TASK_ID   the task ID
 //	MW_ATTEMPT   the attempt number, starting at 1
@@ -46,7 +46,7 @@ func environ(base []string, a *attempt, dir string, deadline time.Time) []string
 			env = append(env, entry)
 		}
 	}
-	env = appendVariables(env, a.spec.Env)
+	env = appendVariables(appendVariables(env, a.spec.Env), a.secrets)
 	if a.trace != nil {
 		env = append(env, "TRACEPARENT="+a.trace.Traceparent())
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"runtime/debug"
 	"sync/atomic"
 	"time"
@@ -54,6 +55,10 @@ type Task struct {
 	// After is the path of a directory that holds the results of the task's dependencies, one file
 	// per task ID. It is "" if the task has no dependencies.
 	After string
+
+	// Secrets holds the values of the task's secrets, under the keys of [task.Spec].Secrets. The
+	// worker masks them in the handler's output, result, progress and error, but not in its logs.
+	Secrets map[string]string
 
 	state *handlerState // nil if a test constructed the Task
 }
@@ -112,7 +117,7 @@ func (w *Worker) runHandler(ctx context.Context, a *attempt, deadline time.Time)
 	t := Task{
 		ID: a.task, Name: a.spec.Name, Key: a.submitKey(), IdempotencyKey: a.idempotencyKey(), Payload: a.spec.Payload, Attempt: a.number,
 		Fence: a.fence, Worker: a.instance, Deadline: deadline, GPUs: a.gpus.IDs,
-		After: a.afterDir, Array: a.unit != nil, Index: a.index(), state: &state,
+		After: a.afterDir, Array: a.unit != nil, Index: a.index(), Secrets: maps.Clone(a.secrets), state: &state,
 	}
 	if task.CheckOwner(a.spec.Owner) == nil { // the tasks that the handler submits get the same owner
 		ctx = caller.With(ctx, caller.Identity{Name: a.spec.Owner})
@@ -123,6 +128,7 @@ func (w *Worker) runHandler(ctx context.Context, a *attempt, deadline time.Time)
 	if failure != nil {
 		stack = failure.stack
 	}
+	out, stack = a.mask.Bytes(out), a.mask.Bytes(stack)
 	r := task.Attempt{Outcome: task.OutcomeDone, StdoutBytes: int64(len(out)), StderrBytes: int64(len(stack))}
 	r.Stdout, r.Stderr = guard.Tails(out, stack)
 	// Write the output to a file, unless it is an array element's short output, which goes into the

@@ -24,7 +24,7 @@ func (w *Worker) writeEndedOutput(ctx context.Context, a *attempt) error {
 	if err := os.WriteFile(a.endedOutput, endedOutput(a.spec.HookOf, last.Attempt, found), 0o600); err != nil {
 		return err
 	}
-	return w.dir.runAs.Own(a.endedOutput)
+	return a.runAs().Own(a.endedOutput)
 }
 
 // endedOutput returns the stored tails of the last attempt's stdout and stderr, followed by a line

@@ -33,16 +33,16 @@ func (d *directory) attemptPath(a *attempt, suffix string) string {
 // directory.
 const resultFile = "result"
 
-// chownAll transfers a directory and its files to the run-as user.
-func (d *directory) chownAll(dir string) error {
-	if d.runAs == nil {
+// chownAll transfers a directory and its files to a user.
+func chownAll(user *account.Account, dir string) error {
+	if user == nil {
 		return nil
 	}
 	files, err := os.ReadDir(dir)
 	for _, f := range files {
-		err = errors.Join(err, d.runAs.Own(filepath.Join(dir, f.Name())))
+		err = errors.Join(err, user.Own(filepath.Join(dir, f.Name())))
 	}
-	return errors.Join(err, d.runAs.Own(dir)) // transfer the directory last, because its owner can replace the files in it
+	return errors.Join(err, user.Own(dir)) // transfer the directory last, because its owner can replace the files in it
 }
 
 // removeResults cleans up the directories that prepareResults created.
@@ -155,8 +155,11 @@ func (w *Worker) withResults(ctx context.Context, a *attempt, run func() (task.A
 // after an error.
 func (w *Worker) prepareResults(ctx context.Context, a *attempt) (done func(), err error) {
 	done = func() { w.dir.removeResults(a) }
+	if a.fault != nil { // a refused array must not pass its input to another user
+		return done, nil
+	}
 	if !w.isFunction(a.spec) { // Go handlers use [Task.SetResult]
-		if a.results, err = w.dir.takeScratch(); err == nil {
+		if a.results, err = w.dir.takeScratch(a.runAs()); err == nil {
 			a.result = filepath.Join(a.results.path, resultFile)
 		}
 		if err == nil && a.spec.HookOf != "" {

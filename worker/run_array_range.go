@@ -62,6 +62,12 @@ func (w *Worker) runUnit(ctx context.Context, u *attempt, values *turns.Values) 
 	if u.assigned.Marked() { // Mirror the start mark that turns.Turn writes to the assignment before each element.
 		u.assigned.Started, u.assigned.Alone = time.Now().UnixMilli(), u.assigned.Suspect()
 	}
+	if err := w.authorize(ctx, u); err != nil {
+		if ctx.Err() != nil {
+			return nil
+		}
+		return err
+	}
 	done, err := w.prepareResults(ctx, u)
 	defer done()
 	for first := true; !w.healthTracker.refuses(u); first = false {
@@ -102,7 +108,7 @@ func (w *Worker) runElement(next turns.Element, u *attempt, values *turns.Values
 	a := *u
 	a.element, a.charged, a.number = next.Position, next.Charged, next.Charged+1
 	if a.fault == nil {
-		value, err := values.Of(next.Context, u.tasks, a.task, *a.spec.Array, next.Position)
+		value, err := values.Checked(next.Context, u.tasks, a.task, *a.spec.Array, next.Position, u.acceptsValues)
 		if err == nil {
 			a.spec, err = array.Fill(a.spec, next.Position, value)
 		} else if !errors.Is(err, turns.ErrNoValue) { // the element was aborted

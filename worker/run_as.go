@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -25,10 +26,13 @@ var secretVariables = []string{"MW_ACCESS", "CREDENTIALS_DIRECTORY"}
 // findAccount looks up the run-as user, and returns nil if none is configured. It resolves and
 // checks the configured directories, and adapts c.Env to that user.
 func (c *Config) findAccount() (*account.Account, error) {
-	if c.RunAs == "" {
+	if c.RunAs == "" && !c.RunAsOwner {
 		return nil, nil
 	}
-	a, err := account.Find(c.RunAs)
+	if c.RunAsOwner && c.Coordinator.Identities == nil {
+		c.Log.Warn().Msg("without access files, anyone who can reach ZooKeeper can run tasks as any owner; see \"mw help access\"")
+	}
+	a, err := account.Find(cmp.Or(c.RunAs, standIn))
 	if err == nil {
 		c.Dir, err = account.Resolve(c.Dir)
 	}
@@ -116,9 +120,8 @@ func (d *directory) makeScratchRoot() error {
 	return nil
 }
 
-// statAsUser stats a task's working directory with the permissions of the run-as user.
-func (d *directory) statAsUser(dir string) (info fs.FileInfo, err error) {
-	a := d.runAs
+// statAsUser stats a task's working directory with the permissions of an account.
+func statAsUser(a *account.Account, dir string) (info fs.FileInfo, err error) {
 	err = a.Do(func() (err error) {
 		if info, err = os.Stat(dir); err != nil || a == nil || !info.IsDir() {
 			return err

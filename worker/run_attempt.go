@@ -55,6 +55,8 @@ type attempt struct {
 	session  *coordinator.Session // the instance's session
 	readAt   time.Time            // when the assignment was read
 
+	grant // set by Worker.authorize
+
 	tasks    resultReader // reads the results of dependencies
 	afterDir string       // directory with the results of dependencies; empty if there are none
 
@@ -155,11 +157,17 @@ func (w *Worker) run(ctx context.Context, a *attempt) (task.Attempt, error) {
 			return task.Attempt{}, err
 		}
 		defer w.dir.outputs.Begin(a.output())()
+		if err := w.authorize(ctx, a); err != nil {
+			return launchFailure(context.Cause(ctx), err)
+		}
 	} else if !w.isFunction(a.spec) { // a Go handler has no output until it returns
 		defer w.dir.outputs.BeginElement(a.output())()
 	}
 	a.progress = w.progress.Begin(a.id(), a.number)
 	defer a.progress.End()
+	if a.mask != nil {
+		a.progress.Filter = a.mask.Excerpt
+	}
 	defer w.stats.trackRunning(a.spec, a.progress)()
 	a.trace = w.traces.Begin(a.spec.Env["TRACEPARENT"])
 	defer w.healthTracker.watch(!w.isFunction(a.spec))()
@@ -197,6 +205,7 @@ func (w *Worker) run(ctx context.Context, a *attempt) (task.Attempt, error) {
 	if err != nil {
 		return r, err
 	}
+	a.maskRecord(&r)
 	r.Worker = a.instance
 	// Record where to fetch the output, unless the attempt succeeded without output or files.
 	if r.Outcome != task.OutcomeDone || r.StdoutBytes+r.StderrBytes+int64(r.Files) > 0 {

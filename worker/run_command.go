@@ -15,6 +15,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/worker/account"
 	"github.com/mwqueue/mw/worker/guard"
 	"golang.org/x/sys/unix"
 )
@@ -43,13 +44,13 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 	if scratch != nil {
 		defer w.dir.returnScratch(scratch)
 	}
-	if socket := w.sockets.Take(a.progress); socket != nil {
+	if socket := a.user.sockets.Take(a.progress); socket != nil {
 		defer socket.Free()
 		a.progressSocket = socket.Path
 	}
 	req, err := w.guardRequest(a, dir, deadline)
 	if err != nil {
-		return w.dir.startFailureIn(dir, scratch != nil, err)
+		return startFailureIn(a.runAs(), dir, scratch != nil, err)
 	}
 	if len(w.cfg.Guard) == 0 {
 		return startFailure(errNoGuard)
@@ -79,7 +80,7 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 		end = execErrorAsKill(end)
 	}
 	if end.Unstarted || end.Errno != 0 && cause == nil && !end.Revoked {
-		return w.dir.startFailureIn(dir, scratch != nil, w.dir.diagnoseStartError(end, req.Path))
+		return startFailureIn(a.runAs(), dir, scratch != nil, diagnoseStartError(a.runAs(), end, req.Path))
 	}
 	r := commandRecord(end, cause, a.assigned.Charged())
 	if outOfMemory {
@@ -157,12 +158,12 @@ func withGracePeriod(live context.Context, grace time.Duration) (ctx context.Con
 // directory.
 func (w *Worker) workingDir(a *attempt) (dir string, s *scratch, err error) {
 	if a.spec.Dir == "" {
-		if s, err = w.dir.takeScratch(); err != nil {
+		if s, err = w.dir.takeScratch(a.runAs()); err != nil {
 			return "", nil, err
 		}
 		return s.path, s, nil
 	}
-	info, err := w.dir.statAsUser(a.spec.Dir)
+	info, err := statAsUser(a.runAs(), a.spec.Dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil, cannotStartHere(exitNotExecutable, fmt.Errorf("worker %s has no directory %s", a.instance, a.spec.Dir))
 	}
@@ -187,7 +188,7 @@ func (d *directory) writeStdin(a *attempt) (path string, err error) {
 	path = d.attemptPath(a, stdinSuffix)
 	err = os.WriteFile(path, a.spec.Stdin, 0o600)
 	if err == nil {
-		err = d.runAs.Own(path) // so that the command can open /dev/stdin
+		err = a.runAs().Own(path) // so that the command can open /dev/stdin
 	}
 	if err != nil {
 		_ = os.Remove(path)
@@ -198,12 +199,12 @@ func (d *directory) writeStdin(a *attempt) (path string, err error) {
 
 // guardRequest builds the request that makes the guard run the attempt's command.
 func (w *Worker) guardRequest(a *attempt, dir string, deadline time.Time) (guard.Request, error) {
-	base := w.cfg.Env
+	base := a.user.env
 	if a.spec.HookOf != "" {
 		base = slices.Concat(base, w.cfg.HookEnv)
 	}
 	env := environ(base, a, dir, deadline)
-	path, argv, err := w.dir.commandOf(&a.spec, env, dir)
+	path, argv, err := commandOf(a.runAs(), &a.spec, env, dir)
 	if err != nil {
 		return guard.Request{}, err
 	}
@@ -212,7 +213,7 @@ func (w *Worker) guardRequest(a *attempt, dir string, deadline time.Time) (guard
 		Lease: a.lease, Path: path, Argv: argv, Env: env, Dir: dir, Limit: w.cfg.OutputLimit,
 		Total: w.cfg.OutputTotal - reserve, Share: reserve / int64(2*w.cfg.Slots),
 		Stdout: w.dir.outputs.Path(a.output(), "stdout"), Stderr: w.dir.outputs.Path(a.output(), "stderr"),
-		Short: a.unit != nil, As: w.dir.runAs.Credential(),
+		Short: a.unit != nil, As: a.runAs().Credential(), Mask: a.secretValues(),
 	}, nil
 }
 
@@ -270,10 +271,10 @@ func outputError(e guard.End) string {
 // diagnoseStartError is like classifyStartError, but also inspects the executable to find a more
 // precise reason. If the spec gave an absolute path, the executable was not checked before the
 // start.
-func (d *directory) diagnoseStartError(e guard.End, path string) error {
+func diagnoseStartError(user *account.Account, e guard.End, path string) error {
 	err := classifyStartError(e, path)
 	if _, blamed := errors.AsType[*startError](err); blamed {
-		return cmp.Or(d.runAs.Do(func() error { return checkExecutable(d.runAs, path) }), err)
+		return cmp.Or(user.Do(func() error { return checkExecutable(user, path) }), err)
 	}
 	return err
 }
@@ -313,9 +314,9 @@ func startFailure(err error) (task.Attempt, error) {
 // startFailureIn is like startFailure, but blames the worker if dir is a scratch directory that was
 // removed or made inaccessible. The kernel reports those cases with the same errors as a missing or
 // forbidden executable.
-func (d *directory) startFailureIn(dir string, isScratch bool, err error) (task.Attempt, error) {
+func startFailureIn(user *account.Account, dir string, isScratch bool, err error) (task.Attempt, error) {
 	if isScratch {
-		if gone := d.runAs.Do(func() error { return d.runAs.Access(dir, unix.X_OK) }); gone != nil {
+		if gone := user.Do(func() error { return user.Access(dir, unix.X_OK) }); gone != nil {
 			return task.Attempt{}, fmt.Errorf("scratch directory: %w", gone)
 		}
 	}

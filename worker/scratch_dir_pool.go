@@ -6,12 +6,14 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
+	"github.com/mwqueue/mw/worker/account"
 	"github.com/mwqueue/mw/worker/output"
 	"golang.org/x/sys/unix"
 )
@@ -24,11 +26,12 @@ const maxSpare = 200
 // the cost of a short command.
 type scratch struct {
 	path          string
-	fd            int         // kept open to make checks cheap
-	stat          unix.Stat_t // stat from the last successful check
-	checked       time.Time   // time of the last successful check
-	since         time.Time   // when stat.Ctim was first observed
-	ctimeReliable bool        // any change since the last check is certain to update Ctim
+	user          *account.Account // the owner of the directory; nil for the worker's own user
+	fd            int              // kept open to make checks cheap
+	stat          unix.Stat_t      // stat from the last successful check
+	checked       time.Time        // time of the last successful check
+	since         time.Time        // when stat.Ctim was first observed
+	ctimeReliable bool             // any change since the last check is certain to update Ctim
 }
 
 const (
@@ -95,14 +98,16 @@ type scratchPool struct {
 	spare   []*scratch // idle directories
 }
 
-// take returns an idle directory. If there is none, it returns a number with which to name a new
-// directory.
-func (s *scratchPool) take() (spare *scratch, number int) {
+// take returns an idle directory that matches. If there is none, it returns a number with which to
+// name a new directory.
+func (s *scratchPool) take(matches func(*scratch) bool) (spare *scratch, number int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if n := len(s.spare); n > 0 {
-		spare, s.spare = s.spare[n-1], s.spare[:n-1]
-		return spare, 0
+	for i, one := range slices.Backward(s.spare) {
+		if matches(one) {
+			s.spare = slices.Delete(s.spare, i, i+1)
+			return one, 0
+		}
 	}
 	s.created++
 	return nil, s.created
@@ -119,12 +124,16 @@ func (s *scratchPool) add(one *scratch) (kept bool) {
 	return true
 }
 
-// takeScratch returns an empty directory for a command. Its name is unique across workers.
-func (d *directory) takeScratch() (*scratch, error) {
+// takeScratch returns an empty directory for a command. Its name is unique across workers. A
+// directory never passes from one user to another, because its earlier user may still have it open.
+func (d *directory) takeScratch(user *account.Account) (*scratch, error) {
+	isUsers := func(s *scratch) bool {
+		return s.user == user || user != nil && s.user != nil && s.user.UID == user.UID && s.user.GID == user.GID
+	}
 	for {
-		s, number := d.pool.take()
+		s, number := d.pool.take(isUsers)
 		if s == nil {
-			made, err := d.makeScratch(number)
+			made, err := d.makeScratch(user, number)
 			if err != nil {
 				err = cmp.Or(d.disk.check(0), err)
 			}
@@ -145,9 +154,9 @@ func (d *directory) returnScratch(s *scratch) {
 	}
 }
 
-func (d *directory) makeScratch(number int) (*scratch, error) {
-	s := &scratch{path: filepath.Join(d.path, "scratch", d.scratchPrefix()+strconv.Itoa(number))}
-	err := d.makeUserDir(s.path)
+func (d *directory) makeScratch(user *account.Account, number int) (*scratch, error) {
+	s := &scratch{user: user, path: filepath.Join(d.path, "scratch", d.scratchPrefix()+strconv.Itoa(number))}
+	err := d.makeUserDir(user, s.path)
 	if err == nil {
 		s.fd, err = syscall.Open(s.path, syscall.O_RDONLY|syscall.O_DIRECTORY|syscall.O_NOFOLLOW|syscall.O_CLOEXEC, 0)
 	}
@@ -172,14 +181,15 @@ func (d *directory) removeScratch(s *scratch) {
 
 // removeSpare removes all idle scratch directories.
 func (d *directory) removeSpare() {
-	for s, _ := d.pool.take(); s != nil; s, _ = d.pool.take() {
+	all := func(*scratch) bool { return true }
+	for s, _ := d.pool.take(all); s != nil; s, _ = d.pool.take(all) {
 		d.removeScratch(s)
 	}
 }
 
-// makeUserDir creates an empty directory that the run-as user owns, replacing anything at that
+// makeUserDir creates an empty directory that the user owns, replacing anything at that
 // path.
-func (d *directory) makeUserDir(dir string) error {
+func (d *directory) makeUserDir(user *account.Account, dir string) error {
 	err := os.Mkdir(dir, 0o700)
 	if err != nil {
 		d.removeTree(dir) // left over from an attempt in another cluster
@@ -187,7 +197,7 @@ func (d *directory) makeUserDir(dir string) error {
 		err = os.Mkdir(dir, 0o700)
 	}
 	if err == nil {
-		err = d.runAs.Own(dir)
+		err = user.Own(dir)
 	}
 	return err
 }

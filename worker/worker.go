@@ -18,6 +18,7 @@ import (
 	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/internal/certexpiry"
 	"github.com/mwqueue/mw/internal/retries/lookup"
+	"github.com/mwqueue/mw/internal/seal"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/worker/cgroup"
 	"github.com/mwqueue/mw/worker/gpu"
@@ -48,8 +49,9 @@ type Worker struct {
 
 	turns    *turns.Turns // runs ranges of array elements
 	progress *progress.Board
-	sockets  *progress.Sockets // the sockets that receive progress reports from commands
-	handling atomic.Int32      // number of running array units that use a Go handler
+	users    *userTable
+	sealKey  seal.KeyCache
+	handling atomic.Int32 // number of running array units that use a Go handler
 
 	healthTracker healthTracker
 	retries       lookup.Finder // finds the retries of dependencies
@@ -110,9 +112,10 @@ func New(cfg Config) (*Worker, error) {
 	w := &Worker{
 		cfg: cfg, dir: dir, cgroups: cfg.openCgroups(), listener: listener, advertised: coordinator.Advertise(listener.Addr()),
 		launcher: guard.NewLauncher(cfg.Guard, cfg.Log), ended: newInbox[*attemptEnd](), gpus: gpus, traces: traces,
-		progress: progress.New(), sockets: progress.NewSockets(dir.id, cfg.Dir, runAs, cfg.Log),
+		progress: progress.New(),
 	}
 	w.failures.log, w.healthTracker.changed = cfg.Log, make(chan struct{}, 1)
+	w.users = newUserTable(&w.cfg, dir)
 	w.turns = turns.New(cfg.Log, w.keepElements)
 	return w, nil
 }
@@ -141,7 +144,7 @@ func (w *Worker) Addr() net.Addr { return w.listener.Addr() }
 func (w *Worker) Run(ctx context.Context, drain <-chan struct{}) error {
 	defer w.dir.close()
 	defer w.failures.flush()
-	defer w.sockets.Close()
+	defer w.users.close()
 	defer w.launcher.Close()
 	background, end := context.WithCancel(context.WithoutCancel(ctx))
 	var wg sync.WaitGroup
@@ -283,7 +286,7 @@ func (w *Worker) health() any {
 // describe returns a description of the worker and its machine. It is served over direct
 // connections.
 func (w *Worker) describe() any {
-	r := machine.Report{Machine: machine.Here(w.cfg.Dir), Version: w.cfg.Version, Key: machine.KeyFileOf(w.cfg.KeyFile), RunAs: w.cfg.RunAs, Lang: "C", Watchers: new(w.direct.Watchers())}
+	r := machine.Report{Machine: machine.Here(w.cfg.Dir), Version: w.cfg.Version, Key: machine.KeyFileOf(w.cfg.KeyFile), RunAs: w.cfg.runAsText(), Lang: "C", Watchers: new(w.direct.Watchers())}
 	for _, variable := range w.cfg.Env {
 		if lang, ok := strings.CutPrefix(variable, "LANG="); ok && lang != "" {
 			r.Lang = lang

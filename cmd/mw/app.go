@@ -51,6 +51,7 @@ func builders() []builder {
 		{"undrain", clustercmd.UndrainCommand},
 		{"queue", clustercmd.QueueCommand},
 		{"limit", clustercmd.LimitCommand},
+		{"secret", clustercmd.SecretCommand},
 		{"cron", submitcmd.CronCommand},
 		{"lock", zkcmd.LockCommand},
 		{"server", servercmd.ServerCommand},

@@ -79,7 +79,7 @@ var commandThemes = []struct{ title, names string }{
 	{"Run commands", "submit each cron lock"},
 	{"Inspect tasks", "ps top status explain events wait logs results files"},
 	{"Control tasks", "cancel retry hold release"},
-	{"Manage workers, queues and limits", "workers drain undrain queue limit"},
+	{"Manage workers, queues and limits", "workers drain undrain queue limit secret"},
 	{"Run a cluster", "dev server master worker access"},
 	{"Share a cluster", "token login logout"},
 	{"More", "doctor zk bench completion version help"},

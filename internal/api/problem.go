@@ -92,6 +92,7 @@ var sentinels = []struct {
 	{"no_elements", http.StatusNotFound, ops.ErrNoElements},
 	{"no_files", http.StatusNotFound, submit.ErrNoFiles},
 	{"no_file", http.StatusNotFound, ErrNoFile},
+	{"no_secret", http.StatusNotFound, submit.ErrNoSecret},
 	{"no_limit", http.StatusNotFound, submit.ErrNoLimit},
 	{"no_progress", http.StatusNotFound, submit.ErrNoProgress},
 	{"no_schedule", http.StatusNotFound, submit.ErrNoSchedule},

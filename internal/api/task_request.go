@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/secret"
 	"github.com/mwqueue/mw/internal/units"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -27,6 +28,7 @@ type TaskRequest struct {
 	Handler string          `json:"handler,omitempty" doc:"The name of a handler that workers have registered."`
 	Name    string          `json:"name,omitempty" doc:"A label for listings and filters."`
 	Env     map[string]Text `json:"env,omitempty" doc:"Environment variables."`
+	Secret  map[string]Text `json:"secret,omitempty" doc:"Environment variables, each with the name of the stored secret that provides its value."`
 	Dir     string          `json:"dir,omitempty" doc:"An absolute working directory on the worker. Default: a scratch directory."`
 	Stdin   task.Stdin      `json:"stdin,omitempty" doc:"The command's standard input."`
 	Shell   string          `json:"shell,omitempty" doc:"The shell for the command line and its hooks. Default: sh, or bash for bash syntax."`
@@ -72,7 +74,7 @@ type TaskRequest struct {
 // Spec converts the request to a task, without its dependencies.
 func (r TaskRequest) Spec() (spec task.Spec, elements submit.Elements, err error) {
 	spec = task.Spec{
-		Name: r.Name, Env: texts(r.Env), Dir: r.Dir, Stdin: r.Stdin, Priority: r.Priority, Held: r.Hold, On: texts(r.On),
+		Name: r.Name, Env: texts(r.Env), Secrets: texts(r.Secret), Dir: r.Dir, Stdin: r.Stdin, Priority: r.Priority, Held: r.Hold, On: texts(r.On),
 		At: r.At, Delay: task.Duration(r.In), Timeout: task.Duration(r.Timeout), Expire: task.Duration(r.Expire), Grace: task.Duration(r.Grace),
 		Retries: r.Retries, RetryOn: splitCommas(r.RetryOn), FailOn: splitCommas(r.FailOn), AtMostOnce: r.AtMostOnce,
 		OnFailure: r.hook(r.OnFailure), OnSuccess: r.hook(r.OnSuccess),
@@ -110,7 +112,7 @@ func (r TaskRequest) hook(line string) *task.Spec {
 	if line == "" {
 		return nil
 	}
-	return &task.Spec{Shell: line, Interpreter: r.Shell}
+	return &task.Spec{Shell: line, Interpreter: r.Shell, Secrets: secret.ForHook(texts(r.Secret), line)}
 }
 
 func (r TaskRequest) readRun(spec *task.Spec) error {

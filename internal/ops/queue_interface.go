@@ -35,6 +35,7 @@ type Queue interface {
 	Arrays
 	Cluster
 	Schedules
+	Secrets
 	io.Closer
 }
 

@@ -87,6 +87,9 @@ func (d Direct) Schedule(ctx context.Context, name string) (Schedule, error) {
 // PutSchedule returns the previous schedule if its times or its spec were different.
 func (d Direct) PutSchedule(ctx context.Context, name string, s task.Schedule) (replaced *Schedule, err error) {
 	s = s.WithOwner(d.Caller(ctx).Owner(s.Owner()))
+	if s, err = d.SealSchedule(ctx, name, s); err != nil {
+		return nil, err
+	}
 	before, existed, err := d.SetSchedule(ctx, name, func(stored *task.Schedule, _ bool) error {
 		retime(stored, s.Cron, s.Zone)
 		s.Last, s.Paused, s.Task = stored.Last, stored.Paused, stored.Task

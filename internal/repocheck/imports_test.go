@@ -7,7 +7,7 @@ import (
 )
 
 // sharedByRoles lists the packages that the master, the worker and the client may all import.
-const sharedByRoles = "internal/retries/... coordinator task/... direct httpguard boottime machine metrics internal/certexpiry"
+const sharedByRoles = "internal/retries/... coordinator task/... direct httpguard boottime machine metrics internal/certexpiry internal/seal"
 
 // importRules limits which packages of this module a package may import. Every rule that matches
 // a package applies to it. Test files are exempt.
@@ -30,6 +30,7 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"internal/retries", "task/...", "the definition of success is pure"},
 	{"master/board", "task task/array master/arrays internal/placement", "the scheduler is pure"},
 	{"internal/placement master/arrays master/schedule values", "task/...", "a pure package needs only the task types"},
+	{"internal/seal", "task coordinator", "seals need only the task types and a session"},
 	{"internal/workerhealth", "", "the quarantine policy is pure"},
 	{"task/array access direct jobscript taskfile", "task", "a data format needs only the task types"},
 

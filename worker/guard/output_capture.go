@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/mwqueue/mw/internal/mask"
 )
 
 // tailBytes is the maximum combined size of a command's stdout and stderr tails.
@@ -35,11 +37,13 @@ type stream struct {
 	pipe    atomic.Pointer[os.File] // wraps fd once copyOut has to wait for data
 
 	// The fields below are owned by copyOut until it returns.
-	short bool // all data so far is in the tail buffer, and no file exists
-	file  *os.File
-	bytes int64
-	tail  []byte // at least the last tailBytes bytes of the stream
-	fault string
+	mask   *mask.Stream // nil if the command has no secrets
+	masked []byte       // a reusable buffer for the masked data
+	short  bool         // all data so far is in the tail buffer, and no file exists
+	file   *os.File
+	bytes  int64
+	tail   []byte // at least the last tailBytes bytes of the stream
+	fault  string
 }
 
 var streamBuffers = sync.Pool{New: func() any { return new([64 << 10]byte) }}
@@ -51,6 +55,9 @@ func newStream(fd int, path string, r Request, q *quota) *stream {
 // copyOut copies the pipe until EOF.
 func (s *stream) copyOut() {
 	defer s.close()
+	if s.mask != nil {
+		defer func() { s.keep(s.mask.Flush(nil)) }()
+	}
 	_ = syscall.SetNonblock(s.fd, true) // cannot fail on a pipe
 	if s.copyAvailable() {
 		return
@@ -76,6 +83,9 @@ func (s *stream) copyAvailable() (ended bool) {
 	for {
 		n, err := syscall.Read(s.fd, buf[:])
 		switch {
+		case n > 0 && s.mask != nil:
+			s.masked = s.mask.Append(s.masked[:0], buf[:n])
+			s.keep(s.masked)
 		case n > 0:
 			s.keep(buf[:n])
 		case err == syscall.EINTR:
@@ -89,6 +99,9 @@ func (s *stream) copyAvailable() (ended bool) {
 
 // keep appends b to the tail buffer. It also writes b to the file, up to the stream's size limit.
 func (s *stream) keep(b []byte) {
+	if len(b) == 0 {
+		return
+	}
 	if s.short {
 		if s.bytes+int64(len(b)) <= ShortOutput {
 			s.tail = append(s.tail, b...)

@@ -1,6 +1,7 @@
 package guard
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"syscall"
@@ -34,6 +35,9 @@ type Request struct {
 	// As holds the credentials of the user that the command runs as. The guard needs the privilege
 	// to switch to that user. If the field is nil, the command runs as the guard's user.
 	As *syscall.Credential
+
+	// Mask lists secret values. The guard replaces them in the output before it stores anything.
+	Mask []string
 
 	id  uint64 // the command's number
 	tag string // tagOf(Env)
@@ -83,6 +87,16 @@ type Output struct {
 	Fault string // why the file is incomplete; "" if it is complete up to the limit
 }
 
+// The flags of an encoded request.
+const (
+	requestShort = 1 << iota
+	requestMask  // maskMarker and Request.Mask follow the flags
+)
+
+// maskMarker is an overlong varint. It makes a guard that cannot mask reject the request, instead
+// of reading the secret values as user IDs.
+const maskMarker = "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff"
+
 // append encodes the request: first the fields that the release at commit a6edfd5 knows, and then
 // the newer, optional fields. A guard must accept requests with and without the optional fields,
 // because a running worker starts a newer guard after its executable has been replaced.
@@ -101,11 +115,15 @@ func (r *Request) append(b []byte) []byte {
 	b = appendText(b, r.Stdin)
 	b = binary.AppendVarint(b, r.Total)
 	b = binary.AppendVarint(b, r.Share)
-	if r.Cgroup != "" || r.Short || r.As != nil {
+	flags := bit(r.Short, requestShort) | bit(len(r.Mask) > 0, requestMask)
+	if r.Cgroup != "" || flags != 0 || r.As != nil {
 		b = appendText(b, r.Cgroup)
 	}
-	if r.Short || r.As != nil {
-		b = binary.AppendUvarint(b, bit(r.Short, 1))
+	if flags != 0 || r.As != nil {
+		b = binary.AppendUvarint(b, flags)
+	}
+	if len(r.Mask) > 0 {
+		b = appendTexts(append(b, maskMarker...), r.Mask)
 	}
 	if r.As != nil {
 		for _, id := range append([]uint32{r.As.Uid, r.As.Gid}, r.As.Groups...) {
@@ -128,7 +146,11 @@ func (r *Request) decode(b []byte) error {
 		r.Cgroup = p.text()
 	}
 	if len(p.b) > 0 {
-		r.Short = p.uint() != 0
+		flags := p.uint()
+		if r.Short = flags&requestShort != 0; flags&requestMask != 0 {
+			p.b = bytes.TrimPrefix(p.b, []byte(maskMarker))
+			r.Mask = p.texts()
+		}
 	}
 	if len(p.b) > 0 {
 		r.As = &syscall.Credential{Uid: uint32(p.uint()), Gid: uint32(p.uint())}

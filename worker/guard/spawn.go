@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/boottime"
+	"github.com/mwqueue/mw/internal/mask"
 )
 
 var errNotAdmitted = errors.New("guard: command not admitted")
@@ -74,6 +75,7 @@ func (g *guard) spawn(c *child) {
 		defer cgroup.Close()
 		startIn(attr, cgroup)
 	}
+	masker := mask.New(c.Mask)
 	for i, path := range []string{c.Stdout, c.Stderr} {
 		pipe, w, err := openPipe()
 		if err != nil {
@@ -86,6 +88,7 @@ func (g *guard) spawn(c *child) {
 		}
 		files[1+i] = uintptr(w)
 		c.streams[i] = newStream(pipe, path, c.Request, &g.quota)
+		c.streams[i].mask = masker.Stream()
 	}
 
 	err := errNotAdmitted

@@ -40,6 +40,9 @@ func New() *Board {
 type Attempt struct {
 	board *Board
 	last  task.Progress
+
+	// Filter, if not nil, rewrites the text of each report. It must be set before the first report.
+	Filter func(text string) string
 }
 
 // Begin registers an attempt of a task or array element. The caller must call End.
@@ -57,6 +60,9 @@ func (a *Attempt) Say(part float64, text string) { a.note(task.NewProgress(part,
 func (a *Attempt) note(p task.Progress) {
 	if a == nil {
 		return
+	}
+	if a.Filter != nil {
+		p.Text = a.Filter(p.Text)
 	}
 	now, b := time.Now().UTC(), a.board
 	b.mu.Lock()

@@ -2,6 +2,7 @@ package turns
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -24,6 +25,7 @@ type Values struct {
 
 type block struct {
 	path   string
+	sum    [sha256.Size]byte // of the znode's data
 	values []json.RawMessage
 }
 
@@ -33,6 +35,12 @@ func NewValues() *Values { return &Values{lock: make(chan struct{}, 1)} }
 // Of returns an element's value, or nil if the array has no values. It blocks on a cache miss. The
 // error is permanent if it wraps [ErrNoValue].
 func (v *Values) Of(ctx context.Context, tree Reader, id task.ID, a task.Array, position int) (json.RawMessage, error) {
+	return v.Checked(ctx, tree, id, a, position, func(int, [sha256.Size]byte) bool { return true })
+}
+
+// Checked is like [Values.Of], but fails permanently unless the accept function returns true for the
+// index and the SHA-256 of the block that holds the value.
+func (v *Values) Checked(ctx context.Context, tree Reader, id task.ID, a task.Array, position int, accept func(block int, sum [sha256.Size]byte) bool) (json.RawMessage, error) {
 	k, line, ok := array.ValuesOf(a, position)
 	if !ok {
 		return nil, nil
@@ -44,6 +52,9 @@ func (v *Values) Of(ctx context.Context, tree Reader, id task.ID, a task.Array, 
 		return nil, context.Cause(ctx)
 	}
 	b, err := v.block(ctx, tree, array.ValuesPath(id, k))
+	if err == nil && !accept(k, b.sum) {
+		err = fmt.Errorf("%w: %s differs from the values that the array's owner submitted", ErrNoValue, b.path)
+	}
 	if err == nil && line >= len(b.values) {
 		err = fmt.Errorf("%w: %s has %d values", ErrNoValue, b.path, len(b.values))
 	}
@@ -70,6 +81,7 @@ func (v *Values) block(ctx context.Context, tree Reader, path string) (block, er
 			if b.values, err = array.ParseValues(data); err != nil {
 				return b, fmt.Errorf("%w: %s: %w", ErrNoValue, path, err)
 			}
+			b.sum = sha256.Sum256(data)
 			break
 		}
 		if errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNoAuth) {

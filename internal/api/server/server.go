@@ -100,6 +100,7 @@ func New(cfg Config) (*Server, error) {
 	s.routeCluster()
 	s.routeSchedules()
 	s.routeTokens()
+	s.routeSecrets()
 	return s, nil
 }
 

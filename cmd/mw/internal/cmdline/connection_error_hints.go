@@ -65,6 +65,8 @@ func HintFor(err error) string {
 		return `"mw workers" lists the workers`
 	case errors.Is(err, submit.ErrNoLimit):
 		return `"mw limit" lists the limits`
+	case errors.Is(err, submit.ErrNoSecret):
+		return `"mw secret" lists the secrets; with a token, removing a shared secret needs --shared`
 	}
 	return ""
 }

@@ -34,7 +34,7 @@ func DataDir(c *cli.Context, name string) (string, error) {
 // instead of root's home directory. Commands run inside the data directory as another user, who
 // cannot enter root's home directory.
 func WorkerDir(c *cli.Context, cfg worker.Config) (string, error) {
-	if cfg.RunAs != "" && c.String("data") == "" && os.Getenv("MW_DATA") == "" {
+	if (cfg.RunAs != "" || cfg.RunAsOwner) && c.String("data") == "" && os.Getenv("MW_DATA") == "" {
 		return "/var/lib/mw-worker-" + cfg.Name, nil
 	}
 	return DataDir(c, "worker-"+cfg.Name)

@@ -58,6 +58,7 @@ Examples:
 			&cli.StringSliceFlag{Name: "offer", Usage: "offer the resource `NAME=N`, such as license=2; list specific GPUs as gpus=0,1,3; repeatable", DefaultText: "the detected mem and gpus"},
 			&cli.StringSliceFlag{Name: "handler", Usage: "register a handler as `NAME=PROGRAM`; the program reads the task's arguments from stdin and prints the result; repeatable"},
 			&cli.StringFlag{Name: "run-as", Usage: "run commands as `USER` or USER:GROUP, without access to the worker's data and keys; requires root", DefaultText: "the worker's user"},
+			&cli.BoolFlag{Name: "run-as-owner", Usage: "run each command as the Unix account of its verified owner; other tasks need --run-as; requires root"},
 			daemon.DataFlag("worker-NAME", "store data in `DIR`"),
 			&cli.StringFlag{Name: "listen", Value: "127.0.0.1:0", Usage: "also serve task output over plain HTTP on `ADDR`; port 0 picks a free port"},
 			&cli.Int64Flag{Name: "output-limit", DefaultText: "all", Usage: "keep only the first `N` bytes of each output; the last 16 KiB are still stored with the task"},
@@ -112,6 +113,7 @@ func WorkerConfig(c *cli.Context) (worker.Config, error) {
 		StopGrace:   c.Duration("grace"),
 		HookEnv:     connect.Env(c),
 		RunAs:       c.String("run-as"),
+		RunAsOwner:  c.Bool("run-as-owner"),
 		Version:     cmdline.Version(c),
 		LimitMemory: true,
 

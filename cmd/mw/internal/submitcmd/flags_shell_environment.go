@@ -75,14 +75,14 @@ func readExport(c *cli.Context, spec *task.Spec) error {
 		_, isFunction := shellsyntax.FunctionName(name)
 		return mode == "ALL" || isFunction || name == "PATH" || mentioned[name]
 	}
-	env := classifyEnv(os.Environ(), spec.Env, wanted)
+	env := classifyEnv(os.Environ(), givenVariables(spec), wanted)
 	spec.PathPrefix = env.sent["PATH"]
 	delete(env.sent, "PATH")
 	if maps.Copy(env.sent, spec.Env); len(env.sent) > 0 {
 		spec.Env = env.sent
 	}
 	if names := slices.DeleteFunc(env.secret, func(name string) bool { return mode != "ALL" && !mentioned[name] }); len(names) > 0 {
-		noteOnce("environment variables not sent because they look secret and anyone who can read the queue would see them: %s; use --env %s to send one anyway", console.Abbreviate(strings.Join(names, ", "), 200), names[0])
+		noteOnce("environment variables not sent because they look secret and anyone who can read the queue would see them: %s; use --secret %s, or --env %[2]s to send one anyway", console.Abbreviate(strings.Join(names, ", "), 200), names[0])
 	}
 	return nil
 }
@@ -116,7 +116,7 @@ func warnUnsentVariables(c *cli.Context, spec task.Spec) {
 			continue
 		}
 		for _, name := range shellsyntax.Inputs(s.Shell) {
-			_, sent := s.Env[name]
+			_, sent := givenVariables(s)[name]
 			switch {
 			case sent, os.Getenv(name) == "", sessionVars().MatchString(name), slices.Contains([]string{"PATH", "LANG", "TRACEPARENT"}, name):
 			case s != &spec:

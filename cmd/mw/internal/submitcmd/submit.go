@@ -38,6 +38,7 @@ func SubmitCommand() *cli.Command {
 			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "stream the output while the command runs"},
 			&cli.StringFlag{Name: "name", Usage: "label the task with `NAME`, for listings and \"mw ps --name\""},
 			&cli.StringSliceFlag{Name: "env", Aliases: []string{"e"}, KeepSpace: true, Usage: "set the environment variable `K=V`; K alone copies the value from this shell; repeatable"},
+			secretFlag(),
 			&cli.StringFlag{Name: "dir", Usage: "use `DIR`, an absolute path on the worker, as the working directory (default: a scratch directory)"},
 			&cli.BoolFlag{Name: "here", Usage: "use the current directory as the working directory; it must also exist on the worker"},
 			&cli.BoolFlag{Name: "stdin", Usage: "send stdin to the command, up to 256 KiB"},
@@ -304,7 +305,7 @@ func parseSpecArgs(c *cli.Context, argv, args []string) (task.Spec, error) {
 	if spec.Priority != spec.Urgency() {
 		return spec, cmdline.Usagef(c, "--priority is %d, must be from %d to %d", spec.Priority, -task.MaxPriority, task.MaxPriority)
 	}
-	if err := cmp.Or(readEnv(c, &spec), readShell(c, &spec), readExport(c, &spec)); err != nil {
+	if err := cmp.Or(readEnv(c, &spec), readSecrets(c, &spec), readShell(c, &spec), readExport(c, &spec)); err != nil {
 		return spec, err
 	}
 	warnUnsentVariables(c, spec)

@@ -167,7 +167,7 @@ func (s *batchScript) completeJob(c *cli.Context, spec *task.Spec, e submit.Elem
 	}
 	env := s.job.Variables(*spec, elements, s.caller)
 	if s.job.All || s.job.Unsaid {
-		s.addShellEnv(env, os.Environ(), spec.Env)
+		s.addShellEnv(env, os.Environ(), givenVariables(spec))
 	}
 	maps.Copy(env, spec.Env)
 	spec.Env = env
@@ -248,7 +248,7 @@ func (s *batchScript) readFlags(c *cli.Context) error {
 // such as "env K" for --env K=V. Values with the same result override each other. It returns "" for
 // flags whose values only accumulate.
 func overrideKey(name, value string) string {
-	if !slices.Contains([]string{"env", "need", "on"}, name) {
+	if !slices.Contains([]string{"env", "secret", "need", "on"}, name) {
 		return ""
 	}
 	k, _, _ := strings.Cut(value, "=")

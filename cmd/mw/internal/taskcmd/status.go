@@ -225,6 +225,7 @@ func printStatus(w io.Writer, t ops.Details, env bool) error {
 	for _, line := range lines {
 		field("env", console.Abbreviate(line, 400))
 	}
+	field("secrets", console.Abbreviate(console.FormatPairs(t.Spec.Secrets), 400))
 	field("submitted", timestampText(t.Submitted))
 	field("ended", timestampText(t.Ended))
 	field("starts", timestampText(t.Starts))

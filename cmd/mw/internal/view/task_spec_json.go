@@ -21,6 +21,7 @@ type SpecJSON struct {
 	Env map[string]*string `json:"env,omitempty"` // nil means that the value is redacted
 
 	Stdin      *struct{} `json:"stdin,omitempty"` // always nil, to omit the spec's stdin
+	Seal       *struct{} `json:"seal,omitempty"`  // always nil, to omit the spec's seal
 	StdinBytes int       `json:"stdin_bytes,omitempty"`
 
 	OnSuccess *SpecJSON `json:"on_success,omitempty"` // hooks, redacted in the same way

@@ -1,0 +1,40 @@
+package api
+
+import (
+	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/submit"
+)
+
+// These routes manage secrets. No route returns a value.
+var (
+	ListSecrets = Call[None, Secrets]{
+		Name: "listSecrets", Method: "GET", Path: "/v1/secrets", Role: auth.User,
+		Summary: "List the caller's private secrets and the shared secrets, without their values",
+	}
+	SetSecret = Call[Named[SecretValue], None]{
+		Name: "setSecret", Method: "PUT", Path: "/v1/secrets/{name}", Role: auth.User,
+		Summary: "Create or replace a private secret of the caller",
+	}
+	RemoveSecret = Call[Name, None]{
+		Name: "removeSecret", Method: "DELETE", Path: "/v1/secrets/{name}", Role: auth.User, Once: true,
+		Summary: "Remove a private secret of the caller",
+	}
+	SetSharedSecret = Call[Named[SecretValue], None]{
+		Name: "setSharedSecret", Method: "PUT", Path: "/v1/shared-secrets/{name}", Role: auth.Admin,
+		Summary: "Create or replace a secret that every task can use",
+	}
+	RemoveSharedSecret = Call[Name, None]{
+		Name: "removeSharedSecret", Method: "DELETE", Path: "/v1/shared-secrets/{name}", Role: auth.Admin, Once: true,
+		Summary: "Remove a shared secret",
+	}
+)
+
+// Secrets lists secrets.
+type Secrets struct {
+	Secrets []submit.Secret `json:"secrets"`
+}
+
+// A SecretValue is the new value of a secret.
+type SecretValue struct {
+	Value string `json:"value" doc:"Text of 4 bytes to 32 KiB."`
+}

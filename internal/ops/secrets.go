@@ -1,0 +1,44 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/mwqueue/mw/internal/caller"
+	"github.com/mwqueue/mw/internal/secret"
+	"github.com/mwqueue/mw/submit"
+)
+
+// Secrets manages secrets. No method returns a value.
+type Secrets interface {
+	Secrets(ctx context.Context) ([]submit.Secret, error)
+	SetSecret(ctx context.Context, name, value string, shared bool) error
+	RemoveSecret(ctx context.Context, name string, shared bool) error
+}
+
+// SetSecret creates or replaces a secret. The secret is private to a verified caller unless shared
+// is true. The secrets of other callers are always shared. The HTTP API must allow only
+// administrators to change shared secrets.
+func (d Direct) SetSecret(ctx context.Context, name, value string, shared bool) error {
+	if err := cmp.Or(secret.CheckName(name), secret.CheckValue(value)); err != nil {
+		return InvalidError(err.Error())
+	}
+	return d.Client.SetSecret(secretScope(ctx, shared), name, value)
+}
+
+// RemoveSecret deletes a secret in the scope that [Direct.SetSecret] describes. The error wraps
+// [submit.ErrNoSecret] if the secret does not exist.
+func (d Direct) RemoveSecret(ctx context.Context, name string, shared bool) error {
+	if err := secret.CheckName(name); err != nil {
+		return InvalidError(err.Error())
+	}
+	return d.Client.RemoveSecret(secretScope(ctx, shared), name)
+}
+
+// secretScope returns the context in which the client's secret methods apply to the wanted scope.
+func secretScope(ctx context.Context, shared bool) context.Context {
+	if shared {
+		return caller.With(ctx, caller.Identity{Name: caller.From(ctx).Name})
+	}
+	return ctx
+}

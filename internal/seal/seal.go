@@ -1,0 +1,196 @@
+// Package seal proves that a task was submitted by its owner.
+//
+// Any client that can write to ZooKeeper can put any owner into a spec. When a master accepts a
+// task from a token's user, it therefore adds a seal: an HMAC over the owner and over everything
+// that determines what runs. Only masters and workers can read the [Key]. A worker verifies the
+// seal before it reads the owner's secrets or switches to the owner's Unix account.
+//
+// A seal does not cover when and where a task runs, so retries and scheduled tasks inherit the seal
+// without the key. For the same reason, a seal does not prevent a client with direct access from
+// running an exact copy of a task again.
+//
+// # Format
+//
+// A seal has three parts, separated by dots, in unpadded URL-safe base64. Trailing dots are omitted.
+// Each hash is the first 16 bytes of an HMAC-SHA256 or of a SHA-256.
+//
+//	1  the HMAC of the covered fields and of part 3
+//	2  the HMAC of part 1 and the dependencies, whose results are an input of the task
+//	3  the hash of each block of an array's values
+package seal
+
+import (
+	"bytes"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/task"
+)
+
+// A Key is a cluster's key for seals. An empty Key verifies nothing.
+type Key []byte
+
+// The errors of [Key.Verify].
+var (
+	ErrUnsealed = errors.New("the task has no verified owner, because it was not submitted with a token")
+	ErrInvalid  = errors.New("the task's owner cannot be verified, because the task or the cluster's seal key changed after the submit; submit the task again with a token")
+)
+
+const hashSize = 16
+
+var encoding = base64.RawURLEncoding
+
+// Seal returns a copy of the spec in which the task and its hooks are sealed for spec.Owner. The
+// values parameter holds the blocks of an array's values.
+func (k Key) Seal(spec task.Spec, values [][]byte) task.Spec {
+	var sums []byte
+	for _, block := range values {
+		sum := sha256.Sum256(block)
+		sums = append(sums, sum[:hashSize]...)
+	}
+	spec.Seal = k.sealOf(spec, encoding.EncodeToString(sums))
+	for status, hook := range map[task.Status]**task.Spec{task.StatusDone: &spec.OnSuccess, task.StatusFailed: &spec.OnFailure} {
+		if *hook == nil {
+			continue
+		}
+		// Seal the task that the hook will become. Any ID will do, because seals do not cover it.
+		future, _ := task.ParseSpec(spec.Hook(task.Seq(0).TaskID(), status, 0, task.Attempt{}))
+		*hook = new(**hook)
+		(*hook).Seal = k.sealOf(future, "")
+	}
+	return spec
+}
+
+// SealSchedule returns a copy of a valid schedule whose tasks are sealed for the owner.
+func (k Key) SealSchedule(name string, s task.Schedule, owner string) task.Schedule {
+	spec, _ := task.ParseSpec([]byte(s.Spec))
+	future, _ := task.ParseSpec(s.TaskOf(name))
+	future.Owner = owner
+	future = k.Seal(future, nil)
+	spec.Owner, spec.Seal, spec.OnSuccess, spec.OnFailure = owner, future.Seal, future.OnSuccess, future.OnFailure
+	s.Spec = task.Inline(spec.Encode())
+	return s
+}
+
+// Verify returns nil if spec.Owner has submitted the task. For an array, the caller must also call
+// [CoversValues] for each block that it uses.
+func (k Key) Verify(spec task.Spec) error {
+	if spec.Seal == "" {
+		return ErrUnsealed
+	}
+	body, after, values := split(spec.Seal)
+	if len(k) == 0 || spec.Owner == "" {
+		return ErrInvalid
+	}
+	wantBody, wantAfter, _ := split(k.sealOf(spec, values))
+	// A retry may drop the dependencies. That gives the task no foreign input.
+	if !hmac.Equal([]byte(body), []byte(wantBody)) || len(spec.After) > 0 && !hmac.Equal([]byte(after), []byte(wantAfter)) {
+		return ErrInvalid
+	}
+	return nil
+}
+
+// Renew returns the retry of a task with a seal that covers the retry's new dependencies. It
+// returns the retry unchanged unless the retry is otherwise a copy of a verified original.
+func (k Key) Renew(retry, original task.Spec) task.Spec {
+	restored := retry
+	restored.After = original.After
+	if retry.Seal == original.Seal && k.Verify(original) == nil && k.Verify(restored) == nil {
+		_, _, values := split(retry.Seal)
+		retry.Seal = k.sealOf(retry, values)
+	}
+	return retry
+}
+
+// CoversValues reports whether a verified seal covers a block of array values with the given SHA-256.
+func CoversValues(seal string, block int, sum [sha256.Size]byte) bool {
+	_, _, values := split(seal)
+	sums, err := encoding.DecodeString(values)
+	return err == nil && block*hashSize < len(sums) && bytes.HasPrefix(sums[block*hashSize:], sum[:hashSize])
+}
+
+func split(seal string) (body, after, values string) {
+	body, rest, _ := strings.Cut(seal, ".")
+	after, values, _ = strings.Cut(rest, ".")
+	return body, after, values
+}
+
+func (k Key) sealOf(spec task.Spec, values string) string {
+	body, after := k.mac("task", covered(spec).Encode(), values), ""
+	if len(spec.After) > 0 {
+		after = k.mac("after", task.Spec{After: spec.After}.Encode(), body)
+	}
+	return strings.TrimRight(body+"."+after+"."+values, ".")
+}
+
+// mac authenticates a JSON object and a suffix. The end of the object separates the two.
+func (k Key) mac(purpose string, object []byte, suffix string) string {
+	h := hmac.New(sha256.New, k)
+	h.Write([]byte(purpose))
+	h.Write(object)
+	h.Write([]byte(suffix))
+	return encoding.EncodeToString(h.Sum(nil)[:hashSize])
+}
+
+// covered clears the fields that the first part of a seal does not cover. A new field of the spec
+// is covered unless it is listed here.
+func covered(s task.Spec) task.Spec {
+	s.Seal, s.After, s.OnSuccess, s.OnFailure = "", nil, nil, nil // hooks have their own seals
+	s.Key, s.Unique, s.KeyFor, s.Singleton, s.Requires = "", false, 0, false, nil
+	s.RetryOf, s.RetryRoot, s.RetryPartial = "", "", false
+	s.Priority, s.Queue, s.On, s.Needs, s.Held, s.HeldWith = 0, "", nil, nil, false, ""
+	s.At, s.Delay, s.Expire, s.Timeout, s.Grace = time.Time{}, 0, 0, 0, 0
+	s.Retries, s.Backoff, s.RetryOn, s.FailOn, s.AtMostOnce = 0, task.Backoff{}, nil, nil, false
+	if s.Array != nil {
+		shape := *s.Array
+		shape.Together, shape.MaxFails, shape.Chosen, shape.Digest = 0, 0, false, ""
+		s.Array = &shape
+	}
+	if s.HookOf != "" {
+		s = withoutEnding(s)
+	}
+	return s
+}
+
+// withoutEnding removes the details that [task.Spec.Hook] adds when the hook's task ends. A detail
+// that does not have the expected form stays, and so invalidates the seal.
+func withoutEnding(hook task.Spec) task.Spec {
+	if _, ok := hook.HookOf.Seq(); !ok {
+		return hook
+	}
+	for _, prefix := range []string{"on-success of ", "on-failure of "} {
+		if hook.Name == prefix+hook.HookOf.Short() {
+			hook.Name = ""
+		}
+	}
+	hook.Env = maps.Clone(hook.Env)
+	maps.DeleteFunc(hook.Env, func(name, value string) bool {
+		switch name {
+		case "MW_ENDED_ID":
+			return value == string(hook.HookOf)
+		case "MW_ENDED_STATE":
+			return strings.Trim(value, "abcdefghijklmnopqrstuvwxyz_-") == ""
+		case "MW_ENDED_EXIT", "MW_ENDED_ATTEMPTS":
+			return strings.Trim(value, "-0123456789") == ""
+		}
+		return false
+	})
+	hook.HookOf = task.IDPrefix
+	return hook
+}
+
+// Remove returns a copy of the spec in which neither the task nor its hooks have a seal.
+func Remove(spec task.Spec) task.Spec {
+	spec.Seal = ""
+	for _, hook := range []**task.Spec{&spec.OnSuccess, &spec.OnFailure} {
+		if *hook != nil {
+			*hook = new(Remove(**hook))
+		}
+	}
+	return spec
+}

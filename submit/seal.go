@@ -1,0 +1,115 @@
+package submit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/caller"
+	"github.com/mwqueue/mw/internal/seal"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// sealAll applies [Client.seal] to specs that have no array values. It does not modify its argument.
+func (c *Client) sealAll(ctx context.Context, specs []task.Spec) (sealed []task.Spec, err error) {
+	if !caller.From(ctx).Verified && !slices.ContainsFunc(specs, mayNeedRenewal) {
+		return specs, nil
+	}
+	sealed = slices.Clone(specs)
+	for i := 0; i < len(specs) && err == nil; i++ {
+		sealed[i], err = c.seal(ctx, specs[i], nil)
+	}
+	return sealed, err
+}
+
+// seal makes a verified caller the owner of a new task, and seals the task; see package seal.
+//
+// A copy of an existing task, such as a retry, keeps its owner and its seal. It never gains a seal:
+// otherwise a user who retries all of their failed tasks would vouch for forged tasks too.
+func (c *Client) seal(ctx context.Context, spec task.Spec, values [][]byte) (task.Spec, error) {
+	who := caller.From(ctx)
+	switch {
+	case mayNeedRenewal(spec):
+		found, err := c.byID(ctx, spec.RetryOf)
+		if err != nil {
+			return spec, err
+		}
+		return c.renewSeal(ctx, spec, found[spec.RetryOf].Spec)
+	case !who.Verified, caller.Inherits(ctx), spec.Control != "", spec.Seal != "", spec.RetryOf != "", spec.RetryRoot != "", spec.HookOf != "", spec.Schedule != "":
+		return spec, nil
+	}
+	key, err := c.ensureSealKey(ctx)
+	if err != nil {
+		return spec, err
+	}
+	spec.Owner = who.Name
+	return key.Seal(spec, values), nil
+}
+
+// mayNeedRenewal reports whether the spec is a sealed retry whose dependencies may have changed.
+func mayNeedRenewal(spec task.Spec) bool {
+	return spec.Seal != "" && spec.RetryOf != "" && len(spec.After) > 0
+}
+
+// renewSeal extends the seal of a retry to its dependencies, if they differ from the original's.
+func (c *Client) renewSeal(ctx context.Context, retry, original task.Spec) (_ task.Spec, err error) {
+	if retry.Seal == "" || retry.Seal != original.Seal || len(retry.After) == 0 || slices.Equal(original.After, retry.After) {
+		return retry, nil
+	}
+	var key seal.Key
+	err = c.withSession(ctx, func(s *coordinator.Session) (err error) {
+		key, err = c.sealKey.Get(ctx, s)
+		return err
+	})
+	if errors.Is(err, coordinator.ErrNoAuth) {
+		return retry, fmt.Errorf("%s %w: it has a verified owner and its dependencies were retried, so retry it with a token or a master's access file", cmp.Or(retry.RetryOf, retry.RetryRoot), ErrNotAgain)
+	}
+	return key.Renew(retry, original), err
+}
+
+func (c *Client) ensureSealKey(ctx context.Context) (key seal.Key, err error) {
+	err = c.withSession(ctx, func(s *coordinator.Session) (err error) {
+		key, err = c.sealKey.Ensure(ctx, s)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("submit: %w", err)
+	}
+	return key, nil
+}
+
+// SealSchedule makes the user of an HTTP API request the verified owner of a schedule's tasks. In
+// any other context, it returns the schedule unchanged. Only mw's own API server needs to call it.
+func (c *Client) SealSchedule(ctx context.Context, name string, s task.Schedule) (task.Schedule, error) {
+	who := caller.From(ctx)
+	if !who.Verified {
+		return s, nil
+	}
+	if err := s.Validate(); err != nil {
+		return s, fmt.Errorf("submit: schedule %s: %w", name, err)
+	}
+	key, err := c.ensureSealKey(ctx)
+	if err != nil {
+		return s, err
+	}
+	return key.SealSchedule(name, s, who.Name), nil
+}
+
+// storedValues returns all blocks of the array's values, without decoding them.
+func (a *Array) storedValues(ctx context.Context) ([][]byte, error) {
+	blocks := make([][]byte, len(a.Spec.Array.Values))
+	err := a.withSession(ctx, func(s *coordinator.Session) (err error) {
+		for k := 0; k < len(blocks) && err == nil; k++ {
+			blocks[k], _, err = s.Get(ctx, array.ValuesPath(a.id, k))
+		}
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("submit: values of %s: %w", a.id, err)
+	}
+	return blocks, nil
+}

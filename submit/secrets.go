@@ -1,0 +1,144 @@
+package submit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/caller"
+	"github.com/mwqueue/mw/internal/secret"
+	"github.com/mwqueue/mw/task"
+)
+
+// ErrNoSecret reports that no secret has the given name.
+var ErrNoSecret = errors.New("submit: no such secret")
+
+// A Secret describes a stored secret. No operation returns a secret's value.
+type Secret struct {
+	Name    string    `json:"name"`
+	Owner   string    `json:"owner,omitempty"`  // empty for a shared secret
+	Updated time.Time `json:"updated,omitzero"` // zero if the server does not reveal the time to this client
+}
+
+// secretOwner returns the owner of the caller's private secrets, or "" if the caller has none.
+func secretOwner(ctx context.Context) string {
+	if who := caller.From(ctx); who.Verified {
+		return who.Name
+	}
+	return ""
+}
+
+// SetSecret creates or replaces a shared secret, which any task can name in [task.Spec].Secrets.
+// The value must be UTF-8 text of 4 bytes to 32 KiB. Running attempts keep the previous value.
+//
+// In mw's HTTP API, the secret methods apply to the private secrets of the request's user.
+func (c *Client) SetSecret(ctx context.Context, name, value string) error {
+	owner := secretOwner(ctx)
+	if err := cmp.Or(checkSecretPath(owner, name), secret.CheckValue(value)); err != nil {
+		return fmt.Errorf("submit: %w", err)
+	}
+	err := c.withSession(ctx, func(s *coordinator.Session) error {
+		for {
+			_, err := s.Set(ctx, secret.Path(owner, name), []byte(value), coordinator.AnyVersion)
+			if errors.Is(err, coordinator.ErrNoNode) {
+				err = createSecret(ctx, s, owner, name, value)
+			}
+			again := errors.Is(err, coordinator.ErrNodeExists) || errors.Is(err, coordinator.ErrUnknownOutcome)
+			if !again || ctx.Err() != nil {
+				return err
+			}
+		}
+	})
+	if err != nil {
+		return fmt.Errorf("submit: set secret %s: %w", name, err)
+	}
+	return nil
+}
+
+func checkSecretPath(owner, name string) error {
+	if owner == "" {
+		return secret.CheckName(name)
+	}
+	return cmp.Or(task.CheckOwner(owner), secret.CheckName(name))
+}
+
+// createSecret creates a secret and its missing parent znodes.
+func createSecret(ctx context.Context, s *coordinator.Session, owner, name, value string) error {
+	parents := []string{secret.SharedPath}
+	if owner != "" {
+		parents = []string{secret.PrivatePath, secret.Dir(owner)}
+	}
+	for _, path := range parents {
+		stat, exists, err := s.Exists(ctx, path)
+		switch {
+		case err == nil && !exists:
+			if _, err = s.Create(ctx, path, nil, coordinator.Persistent); errors.Is(err, coordinator.ErrNoAuth) {
+				err = fmt.Errorf("only a master can create %s; upgrade the masters first: %w", path, err)
+			}
+		case path == secret.Dir(owner) && stat.NumChildren >= secret.MaxPerScope:
+			err = fmt.Errorf("the maximum of %d secrets has been reached; remove unused secrets", secret.MaxPerScope)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	_, err := s.Create(ctx, secret.Path(owner, name), []byte(value), coordinator.Persistent)
+	return err
+}
+
+// RemoveSecret deletes a shared secret. The error wraps [ErrNoSecret] if the secret does not exist.
+func (c *Client) RemoveSecret(ctx context.Context, name string) error {
+	owner := secretOwner(ctx)
+	if err := checkSecretPath(owner, name); err != nil {
+		return fmt.Errorf("submit: %w", err)
+	}
+	tried := false
+	err := c.withSession(ctx, func(s *coordinator.Session) error {
+		err := s.Delete(ctx, secret.Path(owner, name), coordinator.AnyVersion)
+		for errors.Is(err, coordinator.ErrUnknownOutcome) && ctx.Err() == nil {
+			tried, err = true, s.Delete(ctx, secret.Path(owner, name), coordinator.AnyVersion)
+		}
+		return err
+	})
+	switch {
+	case err == nil, errors.Is(err, coordinator.ErrNoNode) && tried:
+		return nil
+	case errors.Is(err, coordinator.ErrNoNode):
+		return fmt.Errorf("%w: %s", ErrNoSecret, name)
+	}
+	return fmt.Errorf("submit: remove secret %s: %w", name, err)
+}
+
+// Secrets lists the secrets that the caller's tasks can use, sorted by name.
+func (c *Client) Secrets(ctx context.Context) (all []Secret, err error) {
+	err = c.withSession(ctx, func(s *coordinator.Session) error {
+		all = []Secret{}
+		for _, owner := range slices.Compact([]string{secretOwner(ctx), ""}) {
+			names, err := children(ctx, s, secret.Dir(owner))
+			if err != nil {
+				return err
+			}
+			for _, name := range names {
+				stat, exists, err := s.Exists(ctx, secret.Path(owner, name))
+				switch {
+				case errors.Is(err, coordinator.ErrNoAuth):
+					all = append(all, Secret{Name: name, Owner: owner})
+				case err != nil:
+					return err
+				case exists:
+					all = append(all, Secret{Name: name, Owner: owner, Updated: stat.Mtime.UTC()})
+				}
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("submit: list secrets: %w", err)
+	}
+	slices.SortStableFunc(all, func(a, b Secret) int { return cmp.Compare(a.Name, b.Name) })
+	return all, nil
+}

@@ -1,0 +1,40 @@
+package task
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/mwqueue/mw/internal/secret"
+)
+
+// usesSecrets reports whether the task or one of its hooks has secrets. Hooks count, because an
+// older worker would drop the secrets of a hook that it submits.
+func (s *Spec) usesSecrets() bool {
+	return s != nil && (len(s.Secrets) > 0 || s.OnSuccess.usesSecrets() || s.OnFailure.usesSecrets())
+}
+
+func (s Spec) validateSecrets() error {
+	if len(s.Secrets) > secret.MaxPerTask {
+		return fmt.Errorf("task: spec: the task has %d secrets, but at most %d are allowed", len(s.Secrets), secret.MaxPerTask)
+	}
+	for _, variable := range sortedNames(s.Secrets) {
+		if err := cmp.Or(secret.CheckVariable(variable), secret.CheckName(s.Secrets[variable])); err != nil {
+			return fmt.Errorf("task: spec: %w", err)
+		}
+		if _, ok := s.Env[variable]; ok {
+			return fmt.Errorf("task: spec: the variable %s is set both in env and as a secret; remove it from env", variable)
+		}
+	}
+	return nil
+}
+
+// withoutSeals returns a copy of the spec in which neither the task nor its hooks have a seal.
+func (s Spec) withoutSeals() Spec {
+	s.Seal = ""
+	for _, hook := range []**Spec{&s.OnSuccess, &s.OnFailure} {
+		if *hook != nil {
+			*hook = new((*hook).withoutSeals())
+		}
+	}
+	return s
+}

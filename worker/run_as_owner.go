@@ -1,0 +1,157 @@
+package worker
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+	"golang.org/x/sys/unix"
+
+	"github.com/mwqueue/mw/internal/seal"
+	"github.com/mwqueue/mw/worker/account"
+	"github.com/mwqueue/mw/worker/progress"
+)
+
+// standIn is the account against which a worker with [Config].RunAsOwner but without RunAs checks
+// its directories at start-up. No command runs as this account.
+const standIn = "65534:65534"
+
+// accountAge is how long the result of an account lookup is used.
+const accountAge = 30 * time.Second
+
+// A commandUser is a Unix account that runs commands, with the resources that are specific to it.
+type commandUser struct {
+	account *account.Account // nil for the worker's own user
+	env     []string         // the base environment
+	sockets *progress.Sockets
+}
+
+// runAs returns the account that runs the attempt's command, or nil for the worker's own user.
+func (g *grant) runAs() *account.Account {
+	if g.user == nil {
+		return nil
+	}
+	return g.user.account
+}
+
+// A userTable chooses the user that runs a command. It is safe for concurrent use.
+type userTable struct {
+	cfg   *Config
+	dir   *directory
+	fixed commandUser // the user of all commands, or with RunAsOwner, of those without a verified owner
+
+	lookups singleflight.Group
+
+	mu      sync.Mutex
+	owners  map[string]ownerLookup
+	sockets map[uint32]*progress.Sockets // by UID
+}
+
+type ownerLookup struct {
+	user *commandUser
+	err  error
+	at   time.Time
+}
+
+func newUserTable(cfg *Config, dir *directory) *userTable {
+	return &userTable{
+		cfg: cfg, dir: dir, fixed: commandUser{dir.runAs, cfg.Env, progress.NewSockets(dir.id, cfg.Dir, dir.runAs, cfg.Log)},
+		owners: make(map[string]ownerLookup), sockets: make(map[uint32]*progress.Sockets),
+	}
+}
+
+// choose sets a.user to the account of the verified owner, if the worker is configured to use it.
+// The error is a refusal that lets another worker try the task.
+func (t *userTable) choose(a *attempt) error {
+	var err error
+	switch {
+	case !t.cfg.RunAsOwner:
+	case a.owner != "":
+		var user *commandUser
+		if user, err = t.owner(a.owner); err == nil {
+			a.user = user
+		}
+	case t.cfg.RunAs == "":
+		err = fmt.Errorf(`%w; use "mw login", or start the worker with --run-as USER for such tasks`, seal.ErrUnsealed)
+	}
+	if err != nil {
+		return refusal{localError{fmt.Errorf("worker %s runs tasks as their owners, but %w", t.cfg.Name, err)}}
+	}
+	return nil
+}
+
+func (t *userTable) owner(name string) (*commandUser, error) {
+	found, _, _ := t.lookups.Do(name, func() (any, error) {
+		t.mu.Lock()
+		l, ok := t.owners[name]
+		t.mu.Unlock()
+		if !ok || time.Since(l.at) > accountAge {
+			l.user, l.err = t.prepare(name)
+			l.at = time.Now()
+			t.mu.Lock()
+			t.owners[name] = l
+			t.mu.Unlock()
+		}
+		return l, nil
+	})
+	l := found.(ownerLookup)
+	return l.user, l.err
+}
+
+// prepare looks up an owner's account, and checks that the account cannot take over the worker.
+func (t *userTable) prepare(name string) (*commandUser, error) {
+	a, err := account.FindPerson(name)
+	if err != nil {
+		return nil, err
+	}
+	if t.cfg.RunAs != "" && a.UID == t.fixed.account.UID {
+		return nil, fmt.Errorf("%s is also its --run-as user, as which unverified tasks run", name)
+	}
+	if t.cfg.KeyFile != "" && a.Do(func() error { return a.Access(t.cfg.KeyFile, unix.R_OK) }) == nil {
+		return nil, fmt.Errorf("%s can read the worker's key and so every secret; run chmod 600 %s", name, t.cfg.KeyFile)
+	}
+	env, err := environFor(a, t.cfg.Env)
+	if err = errors.Join(err, t.dir.checkFor(a, t.cfg.Keep)); err != nil {
+		return nil, err
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.sockets[a.UID] == nil {
+		t.sockets[a.UID] = progress.NewSockets(t.dir.id+"-"+strconv.Itoa(int(a.UID)), t.cfg.Dir, a, t.cfg.Log)
+	}
+	return &commandUser{a, env, t.sockets[a.UID]}, nil
+}
+
+// checkFor returns an error unless the account can reach its scratch directories, and can neither
+// replace the worker's directories nor read stored output.
+func (d *directory) checkFor(a *account.Account, keep string) error {
+	err := errors.Join(a.MakeWay(filepath.Join(d.path, "scratch")), a.CheckFixed(d.outputDir))
+	if err == nil && keep != "" {
+		err = a.CheckFixed(keep)
+	}
+	if err == nil && a.Do(func() error { return a.Access(d.outputDir, unix.X_OK) }) == nil {
+		err = fmt.Errorf("%s can read the files of other owners; run chmod 700 %s", a.Name, d.outputDir)
+	}
+	return err
+}
+
+func (t *userTable) close() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.fixed.sockets.Close()
+	for _, s := range t.sockets {
+		s.Close()
+	}
+}
+
+// runAsText describes the users that run commands, for "mw doctor". It is "" for the worker's user.
+func (c *Config) runAsText() string {
+	if c.RunAsOwner {
+		return "the task's owner"
+	}
+	return c.RunAs
+}

@@ -1,0 +1,117 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/mask"
+	"github.com/mwqueue/mw/internal/seal"
+	"github.com/mwqueue/mw/internal/secret"
+	"github.com/mwqueue/mw/task"
+)
+
+// A grant holds what an attempt may use because of its spec and its owner.
+type grant struct {
+	owner   string            // the verified owner; empty if there is none, or if nothing depends on it
+	secrets map[string]string // the values, by environment variable
+	mask    *mask.Masker      // masks those values; nil if there are none
+	user    *commandUser      // nil for an attempt that does not start a command
+}
+
+// A refusal is the reason why a task does not get the secrets or the account that it needs.
+type refusal struct{ error }
+
+func (r refusal) Unwrap() error { return r.error }
+
+// authorize sets a.grant, or a.fault if the task is refused. An array is authorized once per unit.
+// An error means that this worker could not decide.
+func (w *Worker) authorize(ctx context.Context, a *attempt) error {
+	a.user = &w.users.fixed
+	if a.fault != nil || len(a.spec.Secrets) == 0 && !w.cfg.RunAsOwner {
+		return nil
+	}
+	for pause := (coordinator.Backoff{First: minBackoff, Most: maxBackoff}); ; {
+		err := w.verifyOwner(ctx, a)
+		if err == nil && !w.isFunction(a.spec) {
+			err = w.users.choose(a)
+		}
+		if err == nil {
+			err = a.readSecrets(ctx)
+		}
+		if _, refused := errors.AsType[refusal](err); refused {
+			a.fault = err
+			return nil
+		}
+		if !isTemporary(err) || pause.Wait(ctx) != nil {
+			return err
+		}
+	}
+}
+
+// verifyOwner sets a.owner if the task has a valid seal. It refuses a task with an invalid seal,
+// which would otherwise run with other secrets or as another user than its submitter expects.
+func (w *Worker) verifyOwner(ctx context.Context, a *attempt) error {
+	if a.spec.Seal == "" {
+		return nil
+	}
+	for range 2 { // the cached key may have been replaced
+		key, err := w.sealKey.Get(ctx, a.session)
+		if errors.Is(err, seal.ErrDamagedKey) || errors.Is(err, coordinator.ErrNoAuth) {
+			return refusal{err}
+		}
+		if err != nil {
+			return err
+		}
+		if key.Verify(a.spec) == nil {
+			a.owner = a.spec.Owner
+			return nil
+		}
+		w.sealKey.Forget()
+	}
+	return refusal{seal.ErrInvalid}
+}
+
+// readSecrets reads the task's secrets. A private secret of the owner overrides a shared secret.
+func (a *attempt) readSecrets(ctx context.Context) error {
+	values := make(map[string]string, len(a.spec.Secrets))
+	for _, variable := range slices.Sorted(maps.Keys(a.spec.Secrets)) {
+		name := a.spec.Secrets[variable]
+		data, _, err := a.tasks.Get(ctx, secret.Path(a.owner, name))
+		if errors.Is(err, coordinator.ErrNoNode) && a.owner != "" {
+			data, _, err = a.tasks.Get(ctx, secret.Path("", name))
+		}
+		switch {
+		case errors.Is(err, coordinator.ErrNoNode) && a.owner != "":
+			return refusal{fmt.Errorf(`the secret %s does not exist, neither for the owner %s nor as a shared secret; create it with "mw secret set %[1]s"`, name, a.owner)}
+		case errors.Is(err, coordinator.ErrNoNode):
+			return refusal{fmt.Errorf(`the secret %s does not exist; create it with "mw secret set %[1]s" (private secrets require a task that was submitted with a token)`, name)}
+		case errors.Is(err, coordinator.ErrNoAuth):
+			return refusal{fmt.Errorf("read the secret %s: %w", name, err)}
+		case err != nil:
+			return fmt.Errorf("read the secret %s: %w", name, err)
+		}
+		if err := secret.CheckValue(string(data)); err != nil { // the znode was written by hand
+			return refusal{fmt.Errorf("the secret %s is invalid: %w", name, err)}
+		}
+		values[variable] = string(data)
+	}
+	a.secrets = values
+	a.mask = mask.New(a.secretValues())
+	return nil
+}
+
+func (g *grant) secretValues() []string { return slices.Collect(maps.Values(g.secrets)) }
+
+// maskRecord masks the parts of a record that do not come from the output streams.
+func (g *grant) maskRecord(r *task.Attempt) {
+	r.Result, r.Error = g.mask.Bytes(r.Result), g.mask.Excerpt(r.Error)
+}
+
+// acceptsValues reports whether a block of array values may run with the attempt's grant.
+func (a *attempt) acceptsValues(block int, sum [32]byte) bool {
+	return a.owner == "" || seal.CoversValues(a.spec.Seal, block, sum)
+}
