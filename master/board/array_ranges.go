@@ -188,7 +188,8 @@ func (b *Board) rangeMoved(m Move, r *record, result Result) {
 type endRequest struct {
 	unit      Unit
 	letter    array.Letter // the state code that the elements get
-	directive Unit         // the control request to complete afterwards; zero if there is none
+	directive Unit         // the control request to complete afterwards
+	directed  bool         // the directive field is set; its zero value is task 0, which can be a request
 	saves     int          // the argument for arrays.Array.IsSaved
 	sent      bool         // every affected worker has been sent an endOrder
 	sending   bool         // an EndElements move is in flight
@@ -229,12 +230,13 @@ func (a *activeArray) addEndRequest(e endRequest) {
 	a.dirty = true
 }
 
-// cancelElements cancels elements on behalf of a control request. The request completes once none of the
-// elements is waiting or running.
-func (t *arrayTable) cancelElements(elements, request Unit) {
-	a := t.markDirty(elements)
-	if !slices.ContainsFunc(a.endRequests, func(e endRequest) bool { return e.directive == request }) {
-		a.addEndRequest(endRequest{unit: elements, letter: array.Cancelled, directive: request})
+// cancelElements cancels the elements in e.unit, unless the same request is already queued. The
+// control request in e.directive completes once none of the elements is waiting or running.
+func (t *arrayTable) cancelElements(e endRequest) {
+	a := t.markDirty(e.unit)
+	if !slices.ContainsFunc(a.endRequests, func(f endRequest) bool { return f.directed == e.directed && f.directive == e.directive }) {
+		e.letter = array.Cancelled
+		a.addEndRequest(e)
 	}
 }
 
@@ -246,7 +248,7 @@ func (p *planner) executeEndRequests(a *activeArray) {
 		if !e.sent || !a.IsSaved(e.unit.Elements(), e.saves) || b.workers.hasPendingOrder(e.unit, a) {
 			return false
 		}
-		if r := b.units.get(e.directive); e.directive != (Unit{}) && r != nil && r.state == directive {
+		if r := b.units.get(e.directive); e.directed && r != nil && r.state == directive {
 			p.add(Move{Kind: Confirm, Unit: e.directive})
 		}
 		return true

@@ -132,7 +132,7 @@ func (t *arrayTable) dirtyArrays() (dirty []task.Seq) {
 			dirty = append(dirty, seq)
 		}
 	}
-	slices.Sort(dirty)
+	slices.SortFunc(dirty, task.Seq.Compare)
 	return dirty
 }
 

@@ -169,7 +169,7 @@ func (p *planner) visit(q *bulkRequest, u Unit) (closed bool) {
 	case isCancel && b.classes.of(r).isArray && b.arrays.byTask[u.Task] != nil:
 		if !q.started[u] {
 			q.started[u] = true
-			b.arrays.cancelElements(allElements(u), Unit{})
+			b.arrays.cancelElements(endRequest{unit: allElements(u)})
 		}
 		return false
 	case isCancel && b.isStopping(u):

@@ -63,7 +63,7 @@ func (ds *directives) retry(m Move) {
 
 // retryEndRequest requeues the request to cancel elements of an array that has ended in the meantime.
 func (ds *directives) retryEndRequest(e endRequest) {
-	if r := ds.units.get(e.directive); r != nil && r.state == directive {
+	if r := ds.units.get(e.directive); e.directed && r != nil && r.state == directive {
 		ds.pending = append(ds.pending, controlRequest{unit: e.directive, verb: task.ControlCancel, target: task.ID(e.unit.Name())})
 	}
 }
@@ -149,7 +149,7 @@ func (b *Board) directiveMove(d *controlRequest) (m Move, ready bool) {
 			elements = allElements(u)
 		}
 		d.awaiting = true
-		b.arrays.cancelElements(elements, d.unit)
+		b.arrays.cancelElements(endRequest{unit: elements, directive: d.unit, directed: true})
 		return Move{}, false
 	case elements.IsRange() && r.class != unread:
 		return refuse("%s has no elements to %s", u.ID(), d.verb)

@@ -225,7 +225,7 @@ func (c *Group) cancel(sig interrupt.Signal) {
 		ctx, stop = context.WithTimeout(ctx, ShutdownTimeout)
 		defer stop()
 	}
-	refs := slices.SortedFunc(maps.Keys(c.open), func(a, b ops.Ref) int { return cmp.Compare(b.ID, a.ID) })
+	refs := slices.SortedFunc(maps.Keys(c.open), func(a, b ops.Ref) int { return task.CompareIDs(b.ID, a.ID) })
 	requests := make([]ops.Ref, len(refs))
 	var asking errgroup.Group
 	asking.SetLimit(maxConcurrentCancels)

@@ -172,7 +172,7 @@ func topData(o ops.Overview, servers string, now time.Time) top.Data {
 		d.Title += "   no active master: no tasks will start (mw master)"
 	}
 	for _, t := range o.Tasks {
-		sheet, row := topTask(t, now)
+		sheet, row := topTask(t, o.Tasks[0].ID, now)
 		d.Sheets[sheet].All = append(d.Sheets[sheet].All, row)
 		if sheet == topFailed {
 			d.Sheets[topEnded].All = append(d.Sheets[topEnded].All, row)
@@ -211,16 +211,18 @@ func topRates(o ops.Overview) []string {
 	return []string{ended, failed + " failed in the last minute"}
 }
 
-// topTask returns the row for a task, and the index of the table that the row belongs to.
-func topTask(t ops.Task, now time.Time) (sheet int, row top.Row) {
+// topTask returns the row for a task, and the index of the table that the row belongs to. Task
+// numbers wrap, so the ID column sorts by the distance from origin, which is any listed task.
+func topTask(t ops.Task, origin task.ID, now time.Time) (sheet int, row top.Row) {
 	n, _ := t.ID.Seq()
+	base, _ := origin.Seq()
 	row = top.Row{ID: string(t.ID), Name: "task " + t.ID.Short(), About: t.Command, Words: t.Spec.QueueName() + " " + t.Worker}
 	text := func(text string) { row.Cells = append(row.Cells, top.Cell{Text: text}) }
 	number := func(text string, order float64) { row.Cells = append(row.Cells, top.Cell{Text: text, Order: order}) }
 	since := func(at time.Time) { number(console.FormatAge(at, now), now.Sub(at).Seconds()) }
 	tries := ""
 	state := view.StateText(t, now)
-	number(t.ID.Short(), float64(n))
+	number(t.ID.Short(), float64(int32(n-base)))
 	switch {
 	case !t.Ended.IsZero():
 		if t.Attempts > 1 {

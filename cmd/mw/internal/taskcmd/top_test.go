@@ -35,3 +35,15 @@ func TestTopNavigatesFromQueueOrWorkerToTasks(t *testing.T) {
 		}
 	}
 }
+
+func TestTopOrdersIDsAcrossTheCounterWrap(t *testing.T) {
+	var o submit.Overview
+	for _, n := range []task.Seq{1<<32 - 1, 0, 1} {
+		o.Tasks = append(o.Tasks, submit.Task{ID: n.TaskID(), State: submit.StateWaiting})
+	}
+	now := time.Now()
+	rows := topData(ops.NewOverview(o, now), "", now).Sheets[topWaiting].All
+	if len(rows) != 3 || rows[0].Cells[0].Order >= rows[1].Cells[0].Order || rows[1].Cells[0].Order >= rows[2].Cells[0].Order {
+		t.Errorf("rows = %+v, want 4294967295, 0 and 1 in ascending order", rows)
+	}
+}
