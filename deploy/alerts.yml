@@ -133,6 +133,20 @@ groups:
           summary: The disk of the server {{ $labels.instance }} has {{ $value | humanize1024 }}B left. If the disk fills up, the queue stops until space is freed.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#server-disk-slow-or-full
 
+      # The metric exists only on Apache ZooKeeper. The forecast starts below 1.8e9, because the
+      # counter cannot be moved while it is still low.
+      - alert: MwTaskIDsRunOut
+        expr: |
+          min(
+            mw_task_ids_left < 1e9
+            or mw_task_ids_left < 1.8e9 and predict_linear(mw_task_ids_left[1d], 180 * 86400) < 0
+          )
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Apache ZooKeeper has {{ $value | humanize }} task IDs left. After that, new tasks are refused. Plan a short outage for "mw server wrap-counter".
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#task-ids-running-out
+
       - alert: MwCertificateExpires
         expr: |
           mw_certificate_expiry_timestamp_seconds - time()

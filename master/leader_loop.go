@@ -85,7 +85,7 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 	c.wg.Go(func() { keeper.Run(term.Context()) })
 	l.backlog = newBacklogPublisher(c.s, term, log)
 	c.wg.Go(l.backlog.run)
-	c.wg.Go(func() { warnOfCounter(term.Context(), c.s, log) })
+	c.wg.Go(func() { watchCounter(term.Context(), c.s, &c.m.counters, log) })
 	c.wg.Go(newCronRunner(c.s, term, log).run)
 	c.wg.Go(l.health.run)
 	c.reader = reader{s: c.s, term: term, keys: keeper, retries: l.writer.retries, log: log}

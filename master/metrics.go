@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/mwqueue/mw/internal/backlog"
 	"github.com/mwqueue/mw/internal/certexpiry"
@@ -19,6 +20,8 @@ import (
 // counters holds the master's Prometheus counters, across all terms. The zero value is ready to
 // use, and is safe for concurrent use.
 type counters struct {
+	idsLeft atomic.Pointer[uint32] // nil on a standby, and if the server's task counter wraps
+
 	mu        sync.Mutex // protects the fields below
 	term      int32      // 0 while not leading
 	takeovers int
@@ -123,6 +126,10 @@ func (t *counters) write(p *metrics.Page) (term int32) {
 	p.Value(float64(t.term))
 	p.Metric("mw_master_takeovers_total", metrics.Counter, "Number of times this master became the leader.")
 	p.Value(float64(t.takeovers))
+	if left := t.idsLeft.Load(); left != nil {
+		p.Metric("mw_task_ids_left", metrics.Gauge, "Tasks that can be submitted before Apache ZooKeeper's task counter needs maintenance.")
+		p.Value(float64(*left))
+	}
 	p.Metric("mw_worker_deaths_total", metrics.Counter, "Workers that died or disappeared with assigned tasks while this master was leading.")
 	p.Value(float64(t.deaths))
 	p.Metric("mw_tasks_lost_total", metrics.Counter, "Tasks and element ranges recovered from dead workers, by outcome.")

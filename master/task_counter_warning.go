@@ -12,16 +12,25 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// warnOfCounter logs a warning every hour while the task counter needs maintenance. It returns when
-// ctx is done.
-func warnOfCounter(ctx context.Context, s *coordinator.Session, log zerolog.Logger) {
+const (
+	counterPollInterval = time.Minute
+	counterWarnInterval = time.Hour
+)
+
+// watchCounter polls the task counter for the metric mw_task_ids_left, and logs a warning while the
+// counter needs maintenance. It returns when ctx is done.
+func watchCounter(ctx context.Context, s *coordinator.Session, metrics *counters, log zerolog.Logger) {
+	defer metrics.idsLeft.Store(nil)
+	var warned time.Time
 	for {
 		if next, created, limited := limitedCounter(ctx, s); limited {
-			if text := taskcounter.Warning(next, time.Since(created)); text != "" {
+			metrics.idsLeft.Store(new(taskcounter.Left(next)))
+			if text := taskcounter.Warning(next, time.Since(created)); text != "" && time.Since(warned) >= counterWarnInterval {
 				log.Warn().Str("remedy", taskcounter.Remedy).Msg(text)
+				warned = time.Now()
 			}
 		}
-		if ctxtime.Sleep(ctx, time.Hour) != nil {
+		if ctxtime.Sleep(ctx, counterPollInterval) != nil {
 			return
 		}
 	}

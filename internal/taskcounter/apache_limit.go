@@ -50,6 +50,14 @@ func Check(next uint32, isControl bool) error {
 	return ErrExhausted
 }
 
+// Left returns how many tasks Apache ZooKeeper accepts before the maintenance step.
+func Left(next uint32) uint32 {
+	if Check(next, false) != nil {
+		return 0
+	}
+	return lastTask - next
+}
+
 // Warning describes the counter's state if the maintenance step is due, and returns "" otherwise.
 // The step is due when half of the numbers are used, or earlier if they last less than 180 days at
 // the average rate. The age parameter is the age of /tasks.
@@ -60,7 +68,7 @@ func Warning(next uint32, age time.Duration) string {
 	if next >= lastTask {
 		return fmt.Sprintf("the task counter is at %d, and new tasks are refused, because Apache ZooKeeper cannot count past 2147483647", next)
 	}
-	left := lastTask - next
+	left := Left(next)
 	if next < Wrapped/2 && age.Hours()*float64(left)/float64(next) > warnAhead.Hours() {
 		return ""
 	}

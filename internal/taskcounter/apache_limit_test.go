@@ -29,3 +29,11 @@ func TestCheckAndWarning(t *testing.T) {
 		}
 	}
 }
+
+func TestLeft(t *testing.T) {
+	for next, want := range map[uint32]uint32{0: 2_137_483_648, lastTask - 1: 1, lastTask + 1: 0, Wrapped: 4_284_967_296} {
+		if got := Left(next); got != want {
+			t.Errorf("Left(%d) = %d, want %d", next, got, want)
+		}
+	}
+}
