@@ -22,13 +22,14 @@ dataDir. The source is the running or stopped server in --data, or a backup.
 Znodes keep their data, ACLs, versions, timestamps, zxids and sequence counters.
 Sessions and ephemeral znodes are omitted. TTL znodes require
 extendedTypesEnabled=true in Apache ZooKeeper. Copy the same snapshot to every
-member of an ensemble.
+member of an ensemble. With --backup, task IDs are skipped as in a restore.
 
 Examples:
    mw server export /var/lib/zookeeper
    mw server export --backup /backup/mw-2026-11-22 /var/lib/zookeeper`,
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "backup", Usage: "read the backup `FILE` instead of --data; - for stdin"},
+			skipIDsFlag("0 without --backup"),
 			daemon.DataFlag("server", "read the data in `DIR`"),
 		}, cmdline.LogFlags()...),
 		Action: func(c *cli.Context) error {
@@ -36,17 +37,24 @@ Examples:
 			if err != nil {
 				return err
 			}
+			if err := checkSkipIDs(c); err != nil {
+				return err
+			}
 			b, err := treeToExport(c)
 			if err != nil {
 				return err
 			}
-			state := apache.FromTree(b.Tree, b.Zxid)
+			t, report, err := editQueues(b.Tree, b.Zxid, idsToSkip(c, b, c.String("backup") != ""), false)
+			if err != nil {
+				return err
+			}
+			state := apache.FromTree(t, b.Zxid)
 			dropped := state.DropEphemerals()
 			name, err := apache.Write(to, state)
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(c.App.Writer, "%s: %d znodes, zxid %#x; %d ephemeral znodes omitted\n", name, len(state.Znodes), state.Zxid, dropped)
+			_, err = fmt.Fprintf(c.App.Writer, "%s: %d znodes, zxid %#x; %d ephemeral znodes omitted\n%s", name, len(state.Znodes), state.Zxid, dropped, report)
 			return err
 		},
 	}

@@ -5,11 +5,9 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
-	"github.com/mwqueue/mw/internal/restore"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/urfave/cli/v2"
 )
@@ -41,16 +39,15 @@ Examples:
 			daemon.DataFlag("server", "store data in `DIR`"),
 			&cli.BoolFlag{Name: "sessions", Usage: "keep the backup's client sessions; safe only if no client has seen a write that is newer than the backup"},
 			&cli.BoolFlag{Name: "paused", Usage: "pause all queues, so that you can cancel tasks that must not run again"},
-			&cli.IntFlag{Name: "skip-ids", Usage: "skip `N` task IDs; use more than were issued since the backup", DefaultText: "10000000 plus 1000 per second since the backup; 0 with --sessions"},
+			skipIDsFlag("0 with --sessions"),
 		}, cmdline.LogFlags()...),
 		Action: func(c *cli.Context) error {
 			file, dir, err := argumentAndData(c, "FILE")
 			if err != nil {
 				return err
 			}
-			skip := c.Int("skip-ids")
-			if skip < 0 || skip > restore.MaxSkip {
-				return cmdline.Usagef(c, "--skip-ids must be between 0 and %d", restore.MaxSkip)
+			if err := checkSkipIDs(c); err != nil {
+				return err
 			}
 			b, err := readBackup(file)
 			if err != nil {
@@ -58,11 +55,9 @@ Examples:
 			}
 			if !c.Bool("sessions") {
 				b.EndSessions()
-				if !c.IsSet("skip-ids") {
-					skip = restore.DefaultSkip(time.Since(b.Time))
-				}
 			}
 			var report string
+			skip := idsToSkip(c, b, !c.Bool("sessions"))
 			if b.Tree, report, err = editQueues(b.Tree, b.Zxid, skip, c.Bool("paused")); err != nil {
 				return err
 			}

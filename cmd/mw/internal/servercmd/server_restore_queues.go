@@ -3,10 +3,37 @@ package servercmd
 import (
 	"fmt"
 	"strings"
+	"time"
 
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/internal/restore"
+	"github.com/mwqueue/mw/zkserver"
 	"github.com/mwqueue/mw/zkserver/tree"
+	"github.com/urfave/cli/v2"
 )
+
+// skipIDsFlag returns the --skip-ids flag. The exception describes when its default is 0.
+func skipIDsFlag(exception string) cli.Flag {
+	return &cli.IntFlag{
+		Name: "skip-ids", Usage: "skip `N` task IDs; use more than were issued since the backup",
+		DefaultText: "10000000 plus 1000 per second since the backup; " + exception,
+	}
+}
+
+func checkSkipIDs(c *cli.Context) error {
+	if n := c.Int("skip-ids"); n < 0 || n > restore.MaxSkip {
+		return cmdline.Usagef(c, "--skip-ids must be between 0 and %d", restore.MaxSkip)
+	}
+	return nil
+}
+
+// idsToSkip returns the value of --skip-ids, or its default for the backup.
+func idsToSkip(c *cli.Context, b *zkserver.Backup, mayLackWrites bool) int {
+	if c.IsSet("skip-ids") || !mayLackWrites {
+		return c.Int("skip-ids")
+	}
+	return restore.DefaultSkip(time.Since(b.Time))
+}
 
 // editQueues prepares a tree that may lack the latest writes. It skips the given number of task
 // IDs in every cluster, and pauses all queues if pause is true. It returns the new tree and a report
