@@ -21,7 +21,7 @@ const (
 	NoMaster             // no master is active to assign or cancel tasks
 	NoWorker             // no worker is registered, or all suitable workers are drained
 	NoRoom               // all slots of all suitable workers are in use
-	NotServed            // no worker serves the task's queue
+	NotServed            // no suitable worker serves the task's queue
 	QueuePaused          // the task's queue is paused
 	QueueFull            // the task's queue has reached its concurrency limit
 	NotMet               // no worker meets the task's requirements
@@ -105,11 +105,11 @@ func (o *Outlook) workerReasons() (unfit, full []Reason) {
 		queue := spec.QueueName()
 		return []Reason{{Obstacle: NotServed, Text: "no worker serves queue " + queue, Queue: queue}}, nil
 	}
-	var all []task.Registration
-	for _, w := range workers {
-		all = append(all, w.Registration)
+	if !slices.ContainsFunc(workers, o.canRun) && slices.ContainsFunc(o.availableWorkers(), o.lacksOnlyQueue) {
+		queue := spec.QueueName()
+		return []Reason{{Obstacle: NotServed, Text: "no worker that meets the task's requirements serves queue " + queue, Queue: queue}}, nil
 	}
-	if missing := demand.Missing(all); missing != "" {
+	if missing := o.missingText(workers); missing != "" {
 		return one(NotMet, missing), nil
 	}
 	workers = slices.DeleteFunc(workers, func(w Worker) bool { return !demand.MetBy(&w.Registration) })
@@ -135,6 +135,34 @@ func (o *Outlook) workerReasons() (unfit, full []Reason) {
 		full = append(sick, full...)
 	}
 	return nil, full
+}
+
+// lacksOnlyQueue reports whether the worker could run the task if it served the task's queue.
+func (o *Outlook) lacksOnlyQueue(w Worker) bool {
+	queue := o.Task.Spec.QueueName()
+	served := w.Serves(queue)
+	w.Queues = []string{queue}
+	return !served && o.canRun(w)
+}
+
+// missingText names a requirement that none of the given workers meets, or returns "". The workers
+// are those that accept tasks from the task's queue. The text states that restriction if it would be
+// false for the whole cluster.
+func (o *Outlook) missingText(workers []Worker) string {
+	missingFrom := func(workers []Worker) string {
+		var alive []task.Registration
+		for _, w := range workers {
+			if w.Alive {
+				alive = append(alive, w.Registration)
+			}
+		}
+		return o.demand().Missing(alive)
+	}
+	text := missingFrom(workers)
+	if text != "" && text != missingFrom(o.Workers) {
+		return strings.Replace(text, "no worker", "no available worker for queue "+o.Task.Spec.QueueName(), 1)
+	}
+	return text
 }
 
 // availableWorkers returns the workers that accept new tasks.

@@ -53,6 +53,19 @@ func TestReasons(t *testing.T) {
 			o.Workers[0].Queues, o.Workers[1].Drained, o.Workers[2].Drained = []string{"gpu"}, true, true
 		}, []Reason{{Obstacle: NoWorker, Text: "all 2 workers that can run the task are drained", Worker: w1}}, "it serves only these queues: gpu"},
 		{"another queue", func(o *Outlook) { o.Workers[0].Queues = []string{"gpu", "web"} }, []Reason{{Obstacle: NotServed, Text: "no worker serves queue default", Queue: "default"}}, "it serves only these queues: gpu, web"},
+		{"the worker that has the label serves another queue", func(o *Outlook) {
+			o.Task.Spec.On = map[string]string{"disk": "ssd"}
+			o.Workers = append(o.Workers, Worker{Instance: w2, Alive: true, Registration: task.Registration{Slots: 2, Labels: o.Task.Spec.On, Queues: []string{"gpu"}}})
+		}, []Reason{{Obstacle: NotServed, Text: "no worker that meets the task's requirements serves queue default", Queue: "default"}}, "it lacks label disk=ssd"},
+		{"the worker that has the slots serves another queue", func(o *Outlook) {
+			o.Task.Spec.Needs = task.Amounts{task.CPUs: 8}
+			o.Workers = append(o.Workers, Worker{Instance: w2, Alive: true, Registration: task.Registration{Slots: 8, Queues: []string{"gpu"}}})
+		}, []Reason{{Obstacle: NotServed, Text: "no worker that meets the task's requirements serves queue default", Queue: "default"}}, "it does not offer cpus=8, at most 2"},
+		{"the worker that has the label is shutting down", func(o *Outlook) {
+			o.Task.Spec.On = map[string]string{"disk": "ssd"}
+			o.Workers = append(o.Workers, Worker{Instance: w2, Alive: true, Registration: task.Registration{Slots: 2, Labels: o.Task.Spec.On}})
+			o.Workers[1].Draining = true
+		}, []Reason{{Obstacle: NotMet, Text: "no available worker for queue default has label disk=ssd"}}, "it lacks label disk=ssd"},
 		{"no commands", func(o *Outlook) { o.Workers[0].Commands = new(bool) }, []Reason{{Obstacle: NotMet, Text: "no worker runs commands"}}, "it does not run commands"},
 		{"no handler", func(o *Outlook) { o.Task.Spec, o.Workers[0].Handlers = task.Spec{Handler: "resize"}, []string{} },
 			[]Reason{{Obstacle: NotMet, Text: `no worker has the handler "resize"`}}, `it lacks the handler "resize"`},
