@@ -24,6 +24,23 @@ const (
 	healthOutputWait = time.Second
 )
 
+// checkHealthAtStart runs the first health check. The worker registers only afterwards, so that a
+// broken machine gets no task. It returns false if ctx or a drain has aborted the check.
+func (w *Worker) checkHealthAtStart(ctx context.Context, drain <-chan struct{}) bool {
+	w.cfg.Log.Info().Stringer("timeout", healthTimeout).Msg("running the health check; the worker registers when it finishes")
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() { // exits when the check returns
+		select {
+		case <-drain:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	w.checkHealth(ctx)
+	return ctx.Err() == nil
+}
+
 // checkHealth runs [Config.HealthCheck] once, and publishes the result.
 func (w *Worker) checkHealth(ctx context.Context) {
 	problem := ""

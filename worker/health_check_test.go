@@ -1,9 +1,47 @@
 package worker
 
 import (
+	"io"
+	"strings"
+	"sync"
 	"testing"
 	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/zkserver/zktest"
 )
+
+// A worker logs its first health check before it waits for the result, and a drain ends the wait.
+func TestHangingFirstHealthCheck(t *testing.T) {
+	drain := make(chan struct{})
+	var mu sync.Mutex // protects messages
+	var messages []string
+	log := zerolog.New(io.Discard).Hook(zerolog.HookFunc(func(_ *zerolog.Event, _ zerolog.Level, message string) {
+		mu.Lock()
+		defer mu.Unlock()
+		if !strings.Contains(message, "health") {
+			return
+		}
+		if messages = append(messages, message); len(messages) == 1 {
+			close(drain)
+		}
+	}))
+	w, err := New(Config{
+		Coordinator: coordinator.Config{Servers: []string{zktest.NewServer(t).Addr()}},
+		Name:        "w1", Dir: t.TempDir(), Log: log, HealthCheck: "sleep 600", Handlers: map[string]Handler{"wait": untilCancelled{}.handle},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := w.Run(t.Context(), drain); err != nil {
+		t.Fatal(err)
+	}
+	if len(messages) != 1 || !strings.HasPrefix(messages[0], "running the health check") {
+		t.Errorf("log = %q, want only the start of the check", messages)
+	}
+}
 
 func TestRunHealthCheck(t *testing.T) {
 	for _, tc := range []struct {

@@ -154,12 +154,14 @@ func (w *Worker) Run(ctx context.Context, drain <-chan struct{}) error {
 	if w.traces != nil {
 		wg.Go(func() { w.traces.Run(background) })
 	}
-	if w.cfg.HealthCheck != "" {
-		w.checkHealth(ctx) // before the first registration, so that a broken machine gets no task
-		wg.Go(func() { w.repeatHealthCheck(background) })
-	}
 	defer wg.Wait()
 	defer end()
+	if w.cfg.HealthCheck != "" {
+		if !w.checkHealthAtStart(ctx, drain) {
+			return context.Cause(ctx)
+		}
+		wg.Go(func() { w.repeatHealthCheck(background) })
+	}
 	return w.runSessions(ctx, drain)
 }
 
