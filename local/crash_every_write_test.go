@@ -82,8 +82,6 @@ var uncoveredWrites = map[string]string{
 	"master create /private-secrets": "idempotent writes that change no task, like those to /secrets", "master delete /private-secrets": "no operation deletes an owner's znode",
 	"master create /private-secrets/*": "see /private-secrets", "master delete /private-secrets/*": "see /private-secrets", "master set /private-secrets/*/*": "see /private-secrets",
 	"master delete /removals": "needs 1,000 removals; it is part of the transaction that creates a removal record",
-	"master set /health/*":    "needs a broken worker, and changes no task; package master tests a failover during a quarantine",
-	"master create /health":   "see /health/*", "master delete /health": "see /health/*",
 }
 
 // wrote reports whether the recorded writes include one with the given role (the kind parameter)

@@ -210,7 +210,7 @@ func (c *proxyConn) writes(frame []byte) (writes []string) {
 }
 
 var (
-	named   = regexp.MustCompile(`^/(workers|assign|keys|queues|limits|schedules|history)/[^/]+`)
+	named   = regexp.MustCompile(`^/(workers|assign|keys|queues|limits|schedules|health|history)/[^/]+`)
 	unique  = regexp.MustCompile(`/skip-.*`)
 	numbers = regexp.MustCompile(`\d+`)
 )

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/deaths"
+	"github.com/mwqueue/mw/internal/workerhealth"
 	"github.com/mwqueue/mw/mwtest"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -114,6 +115,24 @@ var scenarioSteps = []struct {
 			}
 		}
 		return nil
+	}},
+	{"a worker is unhealthy for two reasons in turn, and recovers", func(ctx context.Context, d *scenario, _ *submit.Client) error {
+		name, registration := task.NewInstance("sick"), task.Registration{Name: "sick", Slots: 1, Queues: []string{"none"}}
+		_, err := d.shell.Multi(ctx,
+			coordinator.CreateOp(task.WorkerPath(name), registration.Encode(), coordinator.Ephemeral),
+			coordinator.CreateOp(task.AssignmentsPath(name), nil, coordinator.Persistent))
+		if err != nil {
+			return err
+		}
+		for _, registration.Unhealthy = range []string{"no mount", "no license", ""} {
+			if _, err := d.shell.Multi(ctx, coordinator.SetOp(task.WorkerPath(name), registration.Encode(), coordinator.AnyVersion)); err != nil {
+				return err
+			}
+			if err := awaitHealthReason(ctx, d.shell, name, registration.Unhealthy); err != nil {
+				return err
+			}
+		}
+		return d.shell.Delete(ctx, task.WorkerPath(name), coordinator.AnyVersion)
 	}},
 	{"tasks have dependencies", func(ctx context.Context, _ *scenario, c *submit.Client) error {
 		first, err := c.Submit(ctx, task.Spec{Key: "first", Handler: "succeed", Held: true})
@@ -248,6 +267,19 @@ var scenarioSteps = []struct {
 		time.Sleep(time.Minute)
 		return submitAndExpect(ctx, c, task.Spec{Key: "done", Handler: "succeed"}, task.StatusDone)
 	}},
+}
+
+// awaitHealthReason waits until a worker's health record has the given reason. A missing record has
+// the reason "".
+func awaitHealthReason(ctx context.Context, s *coordinator.Session, instance, want string) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	for record := range s.FollowData(ctx, workerhealth.Path+"/"+instance) {
+		if workerhealth.Parse(record.Bytes).Reason == want {
+			return nil
+		}
+	}
+	return fmt.Errorf("the health record of %s never had the reason %q", instance, want)
 }
 
 // submitAndExpect submits a task and checks its final status.

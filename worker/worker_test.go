@@ -263,6 +263,27 @@ func TestManualStatusIsKept(t *testing.T) {
 	p.awaitGone(task.AssignmentPath(inst, id))
 }
 
+// The out-of-memory killer sends SIGKILL. Only the killed command's task fails.
+func TestKilledCommandFailsOnlyItsTask(t *testing.T) {
+	cfg, p := serverAndDriver(t)
+	startWorker(t, worker.Config{Coordinator: cfg, Slots: 2})
+	inst, dir := p.instance("w1"), t.TempDir()
+	other := p.submit("cd " + dir + "; touch up; until [ -e go ]; do sleep 0.01; done")
+	p.assign(inst, other, "")
+	awaitFile(t, dir+"/up")
+	killed := p.submit("kill -KILL $$")
+	p.assign(inst, killed, "")
+	if a, status := p.attempt(killed, 1); status != task.StatusFailed || a.Signal != "SIGKILL" {
+		t.Errorf("the killed command: status %q, attempt %+v", status, a)
+	}
+	if err := os.WriteFile(dir+"/go", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if a, status := p.attempt(other, 1); status != task.StatusDone {
+		t.Errorf("the other command: status %q, attempt %+v", status, a)
+	}
+}
+
 func TestDeletedRegistrationIsRecreated(t *testing.T) {
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})

@@ -408,3 +408,46 @@ func TestInterruptedRestoreIsDetected(t *testing.T) {
 		t.Error("a server opened the incomplete directory")
 	}
 }
+
+// A running server needs space for a snapshot. Without it, the backup fails and names the remedies.
+func TestBackupWithAFullDisk(t *testing.T) {
+	disk := waltest.New(1)
+	s := zktest.NewServer(t, zktest.OnDisk(disk), func(cfg *zkserver.Config) {
+		cfg.Control, cfg.Dir = true, t.TempDir() // the control socket needs a real directory
+	})
+	connect(t, s).create("/a", "data", 0)
+	disk.SetCapacity(1)
+	var raw bytes.Buffer
+	err := backUpOnceRunning(t, s.Dir(), &raw)
+	if !errors.Is(err, wal.ErrDiskFull) || !strings.Contains(err.Error(), "stop the server") || raw.Len() > 0 {
+		t.Fatalf("backup: %d bytes and %v, want no output and ErrDiskFull with the remedy", raw.Len(), err)
+	}
+	disk.SetCapacity(0)
+	b, err := zkserver.ReadBackup(bytes.NewReader(backUpRunning(t, s.Dir())))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if data, _, err := b.Tree.Get("/a", nil); string(data) != "data" {
+		t.Errorf("after space was freed, the backup has %q, %v", data, err)
+	}
+}
+
+// A later restore of the same backup must start above the zxids of an earlier restore, because
+// clients may have seen those zxids.
+func TestSecondRestoreHasHigherZxids(t *testing.T) {
+	s := zktest.NewServer(t, withControl(t))
+	connect(t, s).create("/a", "data", 0)
+	raw := backUpRunning(t, s.Dir())
+	epochAfter := func(age time.Duration) int64 {
+		b, err := zkserver.ReadBackup(bytes.NewReader(raw))
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.Time = time.Now().Add(-age)
+		b.EndSessions()
+		return b.Zxid >> 32
+	}
+	if first, second := epochAfter(time.Hour), epochAfter(24*time.Hour); second <= first+1000 {
+		t.Errorf("the restores begin in the epochs %d and %d, want room for the first restore's elections", first, second)
+	}
+}
