@@ -214,7 +214,7 @@ func (b *Board) Named(name string, below task.Seq) task.Named {
 func (b *Board) Ends(since time.Time) task.Ends {
 	e := task.Ends{Tree: b.roots[task.TasksPath], Settled: b.leading && b.units.listing > 0 && len(b.reads.unchecked) == 0}
 	e.Ended = b.retention.early.recent(b.clock.now)
-	e.Archived = len(e.Ended) > 0 || b.clock.now.Sub(b.ledSince) <= minRetention
+	e.Archived = len(e.Ended) > 0 || b.clock.now.Sub(b.ledSince) <= minRetention || b.retention.maxAge < minRetention
 	earlier := make(map[Unit]bool) // tasks that are known to have finished before the given time
 	for _, x := range slices.Concat(b.retention.order, b.retention.results.order) {
 		earlier[x.unit] = x.since != 0 && x.since < since.UnixMilli()
