@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/mwqueue/mw/coordinator/zkconn"
+	"github.com/mwqueue/mw/internal/owners"
 	"github.com/mwqueue/mw/internal/secret"
 	"github.com/mwqueue/mw/task"
 )
@@ -135,8 +136,8 @@ func (s *Session) EnsureTree(ctx context.Context) error {
 	}
 	closed := s.acls.enforced()
 	for _, root := range task.Roots() {
-		// Without access control, /locks, /groups and /secrets are created on demand.
-		if (root == task.LocksPath || root == task.GroupsPath || root == secret.SharedPath) && !closed {
+		// Without access control, these roots are created on demand.
+		if (root == task.LocksPath || root == task.GroupsPath || root == secret.SharedPath || root == owners.Path) && !closed {
 			continue
 		}
 		err := s.writer.ensure(ctx, root)

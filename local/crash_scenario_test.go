@@ -12,6 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/deaths"
+	"github.com/mwqueue/mw/internal/owners"
 	"github.com/mwqueue/mw/internal/workerhealth"
 	"github.com/mwqueue/mw/mwtest"
 	"github.com/mwqueue/mw/submit"
@@ -219,6 +220,17 @@ var scenarioSteps = []struct {
 		// Ignore the error: the delete fails if an earlier client completed it before crashing.
 		_ = d.shell.Delete(ctx, task.Path(h.ID()), coordinator.AnyVersion)
 		return submitAndRelease(ctx, c, spec)
+	}},
+	{"an owner's limits change", func(ctx context.Context, _ *scenario, c *submit.Client) error {
+		for _, l := range []owners.Limits{{MaxRunning: new(2)}, {MaxRunning: new(1)}} {
+			if err := c.SetOwnerLimits(ctx, "alice", l); err != nil {
+				return err
+			}
+		}
+		if err := submitAndExpect(ctx, c, task.Spec{Key: "owned", Handler: "succeed", Owner: "alice"}, task.StatusDone); err != nil {
+			return err
+		}
+		return c.SetOwnerLimits(ctx, "alice", owners.Limits{})
 	}},
 	{"a queue is full", func(ctx context.Context, _ *scenario, c *submit.Client) error {
 		spec := task.Spec{Key: "fills", Handler: "wait", Queue: "small", Held: true}

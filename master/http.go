@@ -113,6 +113,7 @@ func (c *candidate) serveQueries(l *direct.Listener) (stop func()) {
 	mux.HandleFunc("GET /tasks", c.findTasks)
 	mux.HandleFunc("GET /queues", c.listQueues)
 	mux.HandleFunc("GET /limits", c.listLimits)
+	mux.HandleFunc("GET /owners", c.listOwners)
 	mux.HandleFunc("GET /place", c.findPlace)
 	mux.HandleFunc("GET /ends", c.findEnds)
 	mux.HandleFunc("GET /match", c.matchTasks)
@@ -148,8 +149,8 @@ func (c *candidate) findTasks(w http.ResponseWriter, r *http.Request) {
 	c.serveFromBoard(w, r, func(b *board.Board) any { return b.Named(r.FormValue("name"), task.Seq(below)) })
 }
 
-// matchTasks serves GET /match?below=N&queue=NAME&state=STATE and responds with a bulk.Match. The
-// state parameter is repeatable.
+// matchTasks serves GET /match?below=N&queue=NAME&owner=NAME&state=STATE and responds with a
+// bulk.Match. The state parameter is repeatable.
 func (c *candidate) matchTasks(w http.ResponseWriter, r *http.Request) {
 	below, err := strconv.ParseUint(r.FormValue("below"), 10, 32)
 	if err != nil {
@@ -158,13 +159,18 @@ func (c *candidate) matchTasks(w http.ResponseWriter, r *http.Request) {
 	}
 	queue, states := r.FormValue("queue"), r.Form["state"]
 	c.serveFromBoard(w, r, func(b *board.Board) any {
-		return b.Match(task.Seq(below), queue, slices.Contains(states, "waiting"), slices.Contains(states, "held"))
+		return b.Match(task.Seq(below), queue, r.FormValue("owner"), slices.Contains(states, "waiting"), slices.Contains(states, "held"))
 	})
 }
 
 // listQueues serves GET /queues and responds with a list of [task.QueueState].
 func (c *candidate) listQueues(w http.ResponseWriter, r *http.Request) {
 	c.serveFromBoard(w, r, func(b *board.Board) any { return b.Queues() })
+}
+
+// listOwners serves GET /owners and responds with a list of owners.State.
+func (c *candidate) listOwners(w http.ResponseWriter, r *http.Request) {
+	c.serveFromBoard(w, r, func(b *board.Board) any { return b.Owners() })
 }
 
 // findPlace serves GET /place?task=N and responds with [task.Place].

@@ -374,6 +374,10 @@ func (l *leader) takeOver() error {
 	if err != nil {
 		return err
 	}
+	owners, err := l.readSettings(ctx, ownerSettings)
+	if err != nil {
+		return err
+	}
 	quarantines, err := l.readSettings(ctx, healthRecords)
 	if err != nil {
 		return err
@@ -392,6 +396,7 @@ func (l *leader) takeOver() error {
 	l.b.WorkersListed(workers, wstat.Pzxid)
 	queues(l.b)
 	limits(l.b)
+	owners(l.b)
 	l.b.TakeNews()
 	l.b.Lead(service, l.term.Record().Knew)
 	starts(l.b)

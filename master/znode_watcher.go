@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/owners"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/master/keys"
 	"github.com/mwqueue/mw/task"
@@ -23,6 +24,7 @@ type update func(*board.Board)
 //	/assign     -> AssignListed; for each worker its list  -> AssignmentsListed, and its data -> WorkerDrained
 //	/queues     -> QueuesListed; for each queue its data   -> QueueSet
 //	/limits     -> LimitsListed; for each limit its data   -> LimitSet
+//	/owners     -> OwnersListed; for each owner its data   -> OwnerSet
 //
 // Updates for one path are delivered in the order in which they were read. A slow loop may skip
 // intermediate states, but always gets the latest.
@@ -62,6 +64,7 @@ func (f *watcher) run(ctx context.Context) {
 	})
 	f.wg.Go(func() { f.watchSettings(ctx, queueSettings) })
 	f.wg.Go(func() { f.watchSettings(ctx, limitSettings) })
+	f.wg.Go(func() { f.watchSettings(ctx, ownerSettings) })
 	f.wg.Wait()
 }
 
@@ -192,6 +195,9 @@ var (
 	}}
 	limitSettings = settings{task.LimitsPath, (*board.Board).LimitsListed, func(b *board.Board, name string, data []byte, zxid int64) {
 		b.LimitSet(name, task.ParseLimit(data), zxid)
+	}}
+	ownerSettings = settings{owners.Path, (*board.Board).OwnersListed, func(b *board.Board, name string, data []byte, zxid int64) {
+		b.OwnerSet(name, owners.Parse(data), zxid)
 	}}
 )
 

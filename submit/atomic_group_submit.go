@@ -111,7 +111,8 @@ func (t *groupSubmit) submitStart(ctx context.Context, request task.Spec) (*Hand
 	sub := &submission{c: t.c, b: batches[0]}
 	for i, m := range t.members {
 		if t.handles[i] == nil {
-			sub.b.admission = append(sub.b.admission, backlogTask(&m.Spec, len(m.Spec.Encode())))
+			spec := t.c.owned(ctx, m.Spec)[0]
+			sub.b.admission = append(sub.b.admission, backlogTask(&spec, len(spec.Encode())))
 		}
 	}
 	handles, err := sub.retry(ctx, sub.try)

@@ -160,7 +160,7 @@ func (c *Client) Matching(ctx context.Context, q Query) (ids []task.ID, err erro
 // does not apply or the master gives no usable response.
 func (c *Client) matchOnMaster(ctx context.Context, s *coordinator.Session, q Query) (ids []task.ID, ok bool, err error) {
 	ofUnassigned := slices.Contains(q.States, StateWaiting) || slices.Contains(q.States, StateHeld)
-	if q.Name != "" || q.Owner != "" || q.Before != "" || q.matchesFinished() || !ofUnassigned {
+	if q.Name != "" || q.Before != "" || q.matchesFinished() || !ofUnassigned {
 		return nil, false, nil
 	}
 	next, stat, err := readCounter(ctx, s)
@@ -169,11 +169,11 @@ func (c *Client) matchOnMaster(ctx context.Context, s *coordinator.Session, q Qu
 	}
 	queryCtx, cancel := context.WithTimeout(ctx, longQueryTimeout)
 	defer cancel()
-	query := url.Values{"below": {fmt.Sprint(uint32(next))}, "queue": {q.Queue}, "state": q.States}
+	query := url.Values{"below": {fmt.Sprint(uint32(next))}, "queue": {q.Queue}, "owner": {q.Owner}, "state": q.States}
 	var m bulk.Match
 	err = c.master.query(queryCtx, s, "/match?"+query.Encode(), &m)
 	unseen := int(uint32(next) - m.Next)
-	if err != nil || m.Tree != stat.Czxid || unseen > stat.NumChildren {
+	if err != nil || m.Tree != stat.Czxid || m.Owner != q.Owner || unseen > stat.NumChildren {
 		c.log.Debug().Err(err).Msg("cannot match tasks on the master")
 		return nil, false, nil
 	}

@@ -3,6 +3,7 @@ package submit
 import (
 	"context"
 
+	"github.com/mwqueue/mw/internal/audit"
 	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/task"
 )
@@ -31,4 +32,9 @@ func (c *Client) owned(ctx context.Context, specs ...task.Spec) []task.Spec {
 		owned[i] = spec
 	}
 	return owned
+}
+
+// AuditLog returns the cluster's audit log. It is for mw's own packages.
+func (c *Client) AuditLog() audit.Log {
+	return audit.Log{Sessions: c.sessions, Log: c.log, User: c.cfg.Owner}
 }

@@ -31,7 +31,7 @@ type Outlook struct {
 
 	// The Running and Before fields come from the master. Each is -1 if unknown.
 	Running int // number of assigned tasks in the task's queue
-	Before  int // number of waiting tasks ahead of this task in its queue
+	Before  int // number of the owner's waiting tasks ahead of this task in its queue
 
 	Next []task.ID // the first few tasks ahead of this task
 
@@ -40,6 +40,7 @@ type Outlook struct {
 	Reserved    string
 	ReservedFor task.ID
 
+	place    task.Place        // the master's response, or zero
 	declined map[string]string // the workers that have declined the task, with their reasons
 }
 
@@ -85,6 +86,7 @@ func (m *masterClient) readPosition(ctx context.Context, s *coordinator.Session,
 	var place task.Place
 	if err := m.query(ctx, s, fmt.Sprintf("/place?task=%d", n), &place); err == nil {
 		o.Before, o.Next, o.Reserved, o.ReservedFor = place.Before, place.Next, place.Reserved, place.ReservedFor
+		o.place = place
 	}
 }
 
@@ -200,7 +202,7 @@ func (c *Client) WaitsFor(ctx context.Context, ids ...task.ID) (Reason, error) {
 			if err := readLast(ctx, s, one); err != nil {
 				return err
 			}
-			if o.Task, o.Reserved = one[0], ""; !o.waits() {
+			if o.Task, o.Reserved, o.place = one[0], "", (task.Place{}); !o.waits() {
 				continue
 			}
 			if o.Workers == nil {

@@ -17,23 +17,25 @@ type Obstacle uint8
 // The kinds of pending reasons. Their values do not imply an order; [Outlook.Reasons] sorts by
 // importance.
 const (
-	NoObstacle  Obstacle = iota
-	NoMaster             // no master is active to assign or cancel tasks
-	NoWorker             // no worker is registered, or all suitable workers are drained
-	NoRoom               // all slots of all suitable workers are in use
-	NotServed            // no suitable worker serves the task's queue
-	QueuePaused          // the task's queue is paused
-	QueueFull            // the task's queue has reached its concurrency limit
-	NotMet               // no worker meets the task's requirements
-	Held                 // the task is held until it is released
-	BacksOff             // the task failed and is waiting for its retry backoff
-	NotYet               // the task is scheduled for a later time
-	InUse                // other tasks occupy the worker resources that the task needs
-	RunsAlone            // the task is isolated after worker crashes and needs an idle worker
-	Behind               // the task has unfinished dependencies; see [Outlook].After
-	Limited              // a cluster-wide limit has too little capacity left
-	Reserved             // a worker's free capacity is reserved for another task
-	SickWorker           // a suitable worker is unhealthy or quarantined, or has declined the task
+	NoObstacle   Obstacle = iota
+	NoMaster              // no master is active to assign or cancel tasks
+	NoWorker              // no worker is registered, or all suitable workers are drained
+	NoRoom                // all slots of all suitable workers are in use
+	NotServed             // no suitable worker serves the task's queue
+	QueuePaused           // the task's queue is paused
+	QueueFull             // the task's queue has reached its concurrency limit
+	NotMet                // no worker meets the task's requirements
+	Held                  // the task is held until it is released
+	BacksOff              // the task failed and is waiting for its retry backoff
+	NotYet                // the task is scheduled for a later time
+	InUse                 // other tasks occupy the worker resources that the task needs
+	RunsAlone             // the task is isolated after worker crashes and needs an idle worker
+	Behind                // the task has unfinished dependencies; see [Outlook].After
+	Limited               // a cluster-wide limit has too little capacity left
+	Reserved              // a worker's free capacity is reserved for another task
+	SickWorker            // a suitable worker is unhealthy or quarantined, or has declined the task
+	OwnerLimited          // the task's owner has reached their limit on running tasks
+	FairShare             // other owners have used the queue less, and get the next free slots
 )
 
 // A Reason is a pending reason with its details.
@@ -76,6 +78,10 @@ func (o *Outlook) Reasons(now time.Time) (reasons []Reason) {
 		reasons = append(reasons, Reason{Obstacle: QueuePaused, Text: "queue " + queue + " is paused", Queue: queue})
 	}
 	add(o.isQueueFull(), QueueFull, o.queueFullText())
+	reasons = append(reasons, o.ownerLimitReasons()...)
+	if len(full) > 0 {
+		full = append(full, o.fairShareReasons()...)
+	}
 	for _, l := range o.Limits {
 		text := limitText(l, o.Task.ID, o.Task.Spec.Needs[l.Name], now)
 		add(text != "", Limited, text)

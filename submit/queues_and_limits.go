@@ -91,7 +91,7 @@ func (c *Client) SetQueue(ctx context.Context, name string, change func(*task.Qu
 			return err
 		})
 		if err == nil && limitChanged {
-			c.awaitQueueLimit(ctx, name, q)
+			c.awaitWaitingLimit(ctx, backlog.Scope{Kind: backlog.KindQueue, Name: name}, backlog.Usage{Tasks: q.MaxWaiting, Bytes: q.MaxWaitingBytes})
 		}
 		if err == nil {
 			return q, nil

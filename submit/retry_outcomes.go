@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/internal/retries"
 	"github.com/mwqueue/mw/internal/retries/lookup"
 	"github.com/mwqueue/mw/task"
@@ -67,6 +68,7 @@ func (t Task) isUnsuccessful() bool { return !t.Ended.IsZero() && t.State != str
 // the retry of a singleton waits for the unfinished tasks with its name. The error wraps [ErrNotEnded] if
 // an unfinished task holds the original's reusable key, or belongs to a schedule that allows no overlap.
 func (c *Client) Resubmit(ctx context.Context, original, spec task.Spec, e Elements) (*Handle, error) {
+	ctx = caller.Inheriting(ctx) // a retry keeps the owner of the original
 	exclusive, err := c.checkOverlap(ctx, spec.Schedule)
 	if err == nil && original.KeyFor != 0 {
 		err = c.checkKeyHolder(ctx, original.Key)
@@ -148,7 +150,11 @@ func keyConflict(holder task.ID, key string) error {
 // afterNamesakes returns the spec's dependencies, plus the unfinished tasks that have the spec's name.
 func (c *Client) afterNamesakes(ctx context.Context, spec task.Spec) ([]task.After, error) {
 	after := slices.Clone(spec.After)
-	for t, err := range c.All(ctx, Query{Name: spec.Name, NoControl: true, Brief: true}) {
+	q := Query{Name: spec.Name, NoControl: true, Brief: true}
+	if caller.From(ctx).Verified {
+		q.Owner = spec.Owner
+	}
+	for t, err := range c.All(ctx, q) {
 		if err != nil {
 			return nil, err
 		}

@@ -18,8 +18,8 @@ var ErrFull = errors.New("submit: too many waiting tasks")
 
 // A FullError reports that a submit would exceed a limit on waiting tasks. It wraps [ErrFull].
 type FullError struct {
-	Scope   string `json:"scope"`           // "cluster" or "queue"
-	Name    string `json:"name,omitempty"`  // the queue's name
+	Scope   string `json:"scope"`           // "cluster", "queue" or "owner"
+	Name    string `json:"name,omitempty"`  // the name of the queue or owner
 	Bytes   bool   `json:"bytes,omitempty"` // the following amounts are bytes instead of tasks
 	Limit   int64  `json:"limit"`
 	Waiting int64  `json:"waiting"`
@@ -62,7 +62,7 @@ func backlogTask(spec *task.Spec, specBytes int) backlog.Task {
 	if spec.Array != nil {
 		blocks = len(spec.Array.Values)
 	}
-	return backlog.Task{Queue: spec.QueueName(), Bytes: backlog.Size(specBytes, blocks)}
+	return backlog.Task{Queue: spec.QueueName(), Owner: spec.Owner, Bytes: backlog.Size(specBytes, blocks)}
 }
 
 // admit checks the batch against the limits on waiting tasks. It needs no request unless a limit is
@@ -136,9 +136,9 @@ func (c *Client) waitsForRoom(err error) bool {
 	return true
 }
 
-// awaitQueueLimit gives the active master a moment to publish a queue's new limit, so that the limit
+// awaitWaitingLimit gives the active master a moment to publish a scope's new limit, so that the limit
 // applies to the caller's next submit.
-func (c *Client) awaitQueueLimit(ctx context.Context, name string, q task.Queue) {
+func (c *Client) awaitWaitingLimit(ctx context.Context, scope backlog.Scope, limit backlog.Usage) {
 	ctx, cancel := context.WithTimeout(ctx, backlogCatchUp)
 	defer cancel()
 	_ = c.withSession(ctx, func(s *coordinator.Session) error {
@@ -146,8 +146,8 @@ func (c *Client) awaitQueueLimit(ctx context.Context, name string, q task.Queue)
 			return err
 		}
 		for d := range s.FollowData(ctx, backlog.Path) {
-			e, _ := backlog.Parse(d.Bytes).Find(backlog.Scope{Kind: backlog.KindQueue, Name: name})
-			if e.Limit == (backlog.Usage{Tasks: q.MaxWaiting, Bytes: q.MaxWaitingBytes}) {
+			e, _ := backlog.Parse(d.Bytes).Find(scope)
+			if e.Limit == limit {
 				break
 			}
 		}

@@ -37,11 +37,19 @@ type Named struct {
 
 // Place is a waiting task's position in its queue, as reported by the master.
 type Place struct {
-	Before int  `json:"before"`         // number of tasks ahead; -1 if the task is not waiting or not loaded yet
+	Before int  `json:"before"`         // number of the owner's tasks ahead; -1 if the task is not waiting or not loaded yet
 	Next   []ID `json:"next,omitempty"` // up to 5 of the tasks ahead, in order
 
 	// Reserved names a worker instance that could run the task, but whose free capacity is reserved
 	// for another task. ReservedFor is that other task. Both are empty if there is no such worker.
 	Reserved    string `json:"reserved,omitempty"`
 	ReservedFor ID     `json:"reservedFor,omitempty"`
+
+	// OwnerLimit is set if the task's owner has reached that limit on running tasks. OwnerAssigned is
+	// then the owner's number of assigned tasks.
+	OwnerLimit    int `json:"ownerLimit,omitempty"`
+	OwnerAssigned int `json:"ownerAssigned,omitempty"`
+
+	// OwnersAhead lists up to 5 owners who wait in the same queue and have used it less.
+	OwnersAhead []string `json:"ownersAhead,omitempty"`
 }

@@ -24,7 +24,7 @@ func TestEveryPathHasAccessEntry(t *testing.T) {
 		"CancelPath": CancelPath("w1-0badcafe", id), "HistoryPath": HistoryPath, "HistoryBlockPath": HistoryBlockPath(3),
 		"QueuesPath": QueuesPath, "QueuePath": QueuePath("gpu"), "LimitsPath": LimitsPath, "LimitPath": LimitPath("license"), "HeldPath": HeldPath(id),
 		"SchedulesPath": SchedulesPath, "SchedulePath": SchedulePath("nightly"),
-		"AccessPath": AccessPath, "LocksPath": LocksPath, "GroupsPath": GroupsPath,
+		"TokensPath": TokensPath, "AccessPath": AccessPath, "LocksPath": LocksPath, "GroupsPath": GroupsPath,
 	}
 	for _, name := range exportedNames(t) {
 		path, ok := paths[name]

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/mwqueue/mw/internal/owners"
 	"github.com/mwqueue/mw/internal/secret"
 )
 
@@ -31,7 +32,7 @@ const (
 
 // Roots returns the top-level znodes that every queue has, in creation order.
 func Roots() []string {
-	return []string{WorkersPath, TasksPath, KeysPath, QueuesPath, LimitsPath, SchedulesPath, AssignPath, LocksPath, GroupsPath, secret.SharedPath}
+	return []string{WorkersPath, TasksPath, KeysPath, QueuesPath, LimitsPath, SchedulesPath, AssignPath, LocksPath, GroupsPath, secret.SharedPath, owners.Path}
 }
 
 // Znode names and parts of names.

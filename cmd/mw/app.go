@@ -52,6 +52,8 @@ func builders() []builder {
 		{"queue", clustercmd.QueueCommand},
 		{"limit", clustercmd.LimitCommand},
 		{"secret", clustercmd.SecretCommand},
+		{"owner", clustercmd.OwnerCommand},
+		{"audit", clustercmd.AuditCommand},
 		{"cron", submitcmd.CronCommand},
 		{"lock", zkcmd.LockCommand},
 		{"server", servercmd.ServerCommand},

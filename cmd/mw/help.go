@@ -81,7 +81,7 @@ var commandThemes = []struct{ title, names string }{
 	{"Control tasks", "cancel retry hold release"},
 	{"Manage workers, queues and limits", "workers drain undrain queue limit secret"},
 	{"Run a cluster", "dev server master worker access"},
-	{"Share a cluster", "token login logout"},
+	{"Share a cluster", "token login logout owner audit"},
 	{"More", "doctor zk bench completion version help"},
 }
 

@@ -1,6 +1,9 @@
 package backlog
 
-import "sync"
+import (
+	"cmp"
+	"sync"
+)
 
 // A Ledger decides whether a client may submit tasks. It holds the last [Record] that the client
 // read, and the client's own submits that the record does not include yet. The zero Ledger admits
@@ -97,8 +100,8 @@ func addUsage(usage map[Scope]Usage, t Task) {
 
 // checkLocked returns nil if the wanted amounts fit. It prefers a refusal that is not tentative.
 func (l *Ledger) checkLocked(wanted map[Scope]Usage) (refusal *Refusal) {
-	for _, e := range l.record.Scopes {
-		want, ok := wanted[e.Scope]
+	for scope, want := range wanted {
+		e, ok := l.record.Find(scope)
 		if !ok {
 			continue
 		}
@@ -106,11 +109,22 @@ func (l *Ledger) checkLocked(wanted map[Scope]Usage) (refusal *Refusal) {
 		if o := l.own[e.Scope]; o != nil {
 			e.Used = e.Used.Plus(o.created).Plus(o.inFlight)
 		}
-		if e.Used.Plus(want).Exceeds(e.Limit) && (refusal == nil || refusal.Tentative) {
-			refusal = &Refusal{e, want, tentative}
+		if !e.Used.Plus(want).Exceeds(e.Limit) {
+			continue
+		}
+		if r := (&Refusal{e, want, tentative}); refusal == nil || r.precedes(refusal) {
+			refusal = r
 		}
 	}
 	return refusal
+}
+
+// precedes orders refusals: certain before tentative, and then by scope.
+func (r *Refusal) precedes(other *Refusal) bool {
+	if r.Tentative != other.Tentative {
+		return other.Tentative
+	}
+	return cmp.Or(cmp.Compare(r.Kind, other.Kind), cmp.Compare(r.Name, other.Name)) < 0
 }
 
 func (l *Ledger) reserveLocked(tasks []Task) Reservation {

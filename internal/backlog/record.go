@@ -11,6 +11,8 @@ package backlog
 import (
 	"encoding/json"
 	"slices"
+
+	"github.com/mwqueue/mw/internal/owners"
 )
 
 const (
@@ -35,6 +37,7 @@ type Scope struct {
 const (
 	KindCluster = "cluster"
 	KindQueue   = "queue"
+	KindOwner   = "owner"
 )
 
 // String returns the scope as a noun phrase, such as "queue nightly".
@@ -48,11 +51,17 @@ func (s Scope) String() string {
 // A Task holds the properties that determine a task's scopes and its usage.
 type Task struct {
 	Queue string
+	Owner string
 	Bytes int64 // see [Size]
 }
 
 // ScopesOf returns the scopes that a task counts against.
-func ScopesOf(t Task) [2]Scope { return [...]Scope{{Kind: KindCluster}, {KindQueue, t.Queue}} }
+func ScopesOf(t Task) [3]Scope {
+	return [...]Scope{{Kind: KindCluster}, {KindQueue, t.Queue}, {KindOwner, t.Owner}}
+}
+
+// anyOwner is the scope whose limit applies to each owner who has no entry.
+var anyOwner = Scope{KindOwner, owners.Default}
 
 // valueBlockBytes is the typical size of a full znode of array values.
 const valueBlockBytes = 128 << 10
@@ -132,9 +141,15 @@ func (r Record) Encode() []byte {
 	return data
 }
 
-// Find returns the entry of a scope, and reports whether the record has it.
+// Find returns the entry of a scope, and reports whether the record has it. An owner without an entry
+// has the default limit, if there is one, and no usage.
 func (r Record) Find(s Scope) (Entry, bool) {
 	i := slices.IndexFunc(r.Scopes, func(e Entry) bool { return e.Scope == s })
+	if i < 0 && s.Kind == KindOwner && s.Name != "" && s != anyOwner {
+		if e, ok := r.Find(anyOwner); ok {
+			return Entry{Scope: s, Limit: e.Limit}, true
+		}
+	}
 	if i < 0 {
 		return Entry{}, false
 	}

@@ -38,7 +38,7 @@ func FuzzParse(f *testing.F) {
 		}
 		var l Ledger
 		l.Update(r)
-		room, refusal := l.Reserve([]Task{{"a", 10}, {"a", 10}}, true)
+		room, refusal := l.Reserve([]Task{{Queue: "a", Bytes: 10}, {Queue: "a", Bytes: 10}}, true)
 		if (room.Tasks == 0) != (refusal != nil) {
 			t.Errorf("%d tasks were admitted with the refusal %v", room.Tasks, refusal)
 		}

@@ -99,6 +99,8 @@ type Match struct {
 	Tasks  Set    `json:"tasks"`  // tasks that match
 	Unsure Set    `json:"unsure"` // tasks that may match; the client must read them
 	Next   uint32 `json:"next"`   // the master has seen no task with this number or a later one
+
+	Owner string `json:"owner,omitempty"` // confirms that the master has applied the query's owner filter
 }
 
 // The master creates a removal record for each batch of removed tasks. Workers watch the records

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/mwqueue/mw/internal/audit"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -369,8 +370,15 @@ func (d Direct) WaitElements(ctx context.Context, s Selection, finished func([]S
 // each range. A range that has already finished is reported with [submit.ErrFinal].
 func (d Direct) CancelElements(ctx context.Context, s Selection, report func(name string, err error) error) error {
 	err := d.load(ctx, &s)
-	for i := 0; i < len(s.Ranges) && err == nil; i++ {
-		err = report(s.Name(s.Ranges[i]), s.array.CancelElements(ctx, s.Ranges[i]))
+	if err != nil || len(s.Ranges) == 0 {
+		return err
 	}
-	return err
+	e := audit.ForTasks("cancel", s.ID)
+	e.Detail = elementsText(s)
+	return d.auditRequest(ctx, e, func() (err error) {
+		for i := 0; i < len(s.Ranges) && err == nil; i++ {
+			err = report(s.Name(s.Ranges[i]), s.array.CancelElements(ctx, s.Ranges[i]))
+		}
+		return err
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/mwqueue/mw/internal/audit"
 	"github.com/mwqueue/mw/internal/bulk"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -50,7 +51,7 @@ func (d Direct) Control(ctx context.Context, action Action, targets Targets, rep
 	if len(ids) == 0 {
 		return nil
 	}
-	return send(ctx, ids, func(id task.ID, err error) {
+	answered := func(id task.ID, err error) {
 		if err != nil && ctx.Err() != nil {
 			err = fmt.Errorf("%w: %w", ErrUnconfirmed, err)
 		}
@@ -59,7 +60,16 @@ func (d Direct) Control(ctx context.Context, action Action, targets Targets, rep
 		if !targets.Matched || !isOver {
 			report(id, err)
 		}
-	})
+	}
+	return d.auditRequest(ctx, audit.ForTasks(action.command(), ids...), func() error { return send(ctx, ids, answered) })
+}
+
+// command returns the name of the command that performs the action.
+func (a Action) command() string {
+	if a == Remove {
+		return "rm"
+	}
+	return string(a)
 }
 
 // eligible returns the tasks whose state allows the action. It passes the other tasks to the report
@@ -89,7 +99,7 @@ func ControlOne(ctx context.Context, c Controller, action Action, id task.ID) er
 // [submit.ErrFinal] if the task has already finished.
 func (d Direct) RequestCancel(ctx context.Context, ref Ref) (request Ref, err error) {
 	h, err := d.handle(ref).RequestCancel(ctx)
-	return newRef(h), err
+	return newRef(h), d.auditTasks(ctx, err, "cancel", "", ref.ID)
 }
 
 // AwaitCancel waits until a master has carried out a request from [Direct.RequestCancel].

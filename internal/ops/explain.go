@@ -21,7 +21,7 @@ type Reason struct {
 // Pending describes why a task is waiting.
 type Pending struct {
 	Reasons []Reason  `json:"reasons,omitempty"` // Most important first.
-	Before  *int      `json:"before,omitempty"`  // The number of tasks ahead in the queue, if known.
+	Before  *int      `json:"before,omitempty"`  // The number of the same owner's tasks ahead in the queue, if known.
 	Ahead   []task.ID `json:"ahead,omitempty"`   // The first few of the tasks ahead.
 }
 
@@ -41,18 +41,20 @@ type WorkerFit struct {
 
 // obstacles maps each kind of pending reason to its default remedy and its topic.
 var obstacles = map[submit.Obstacle]Reason{
-	submit.NoMaster:    {Remedy: "mw master"},
-	submit.NoWorker:    {Remedy: "mw worker", Topic: "workers"},
-	submit.NoRoom:      {Remedy: "mw ps"},
-	submit.NotServed:   {Remedy: "mw worker --queue", Topic: "workers"},
-	submit.QueuePaused: {Remedy: "mw queue resume", Topic: "queues"},
-	submit.QueueFull:   {Remedy: "mw queue", Topic: "queues"},
-	submit.NotMet:      {Remedy: "mw workers", Topic: "workers"},
-	submit.Held:        {Remedy: "mw release"},
-	submit.InUse:       {Remedy: "mw ps"},
-	submit.RunsAlone:   {Remedy: "mw workers"},
-	submit.SickWorker:  {Remedy: "mw workers", Topic: "workers"},
-	submit.Limited:     {Remedy: "mw limit"},
+	submit.NoMaster:     {Remedy: "mw master"},
+	submit.NoWorker:     {Remedy: "mw worker", Topic: "workers"},
+	submit.NoRoom:       {Remedy: "mw ps"},
+	submit.NotServed:    {Remedy: "mw worker --queue", Topic: "workers"},
+	submit.QueuePaused:  {Remedy: "mw queue resume", Topic: "queues"},
+	submit.QueueFull:    {Remedy: "mw queue", Topic: "queues"},
+	submit.NotMet:       {Remedy: "mw workers", Topic: "workers"},
+	submit.Held:         {Remedy: "mw release"},
+	submit.InUse:        {Remedy: "mw ps"},
+	submit.RunsAlone:    {Remedy: "mw workers"},
+	submit.SickWorker:   {Remedy: "mw workers", Topic: "workers"},
+	submit.OwnerLimited: {Remedy: "mw owner"},
+	submit.FairShare:    {Remedy: "mw owner"},
+	submit.Limited:      {Remedy: "mw limit"},
 }
 
 // NewReason returns the view of r.

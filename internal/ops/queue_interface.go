@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/audit"
+	"github.com/mwqueue/mw/internal/owners"
 	"github.com/mwqueue/mw/internal/retries"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -104,7 +106,7 @@ type Arrays interface {
 	RetryElements(ctx context.Context, s Selection) (Ref, error)
 }
 
-// Cluster manages workers, queues and cluster-wide limits.
+// Cluster manages workers, queues, owners and limits, and reads the audit log.
 type Cluster interface {
 	Summary(ctx context.Context) (Summary, error)
 	Servers(ctx context.Context) ([]Server, error)
@@ -117,6 +119,9 @@ type Cluster interface {
 	Limits(ctx context.Context) (limits []Limit, counted bool, err error)
 	SetLimit(ctx context.Context, name string, l task.Limit) error
 	RemoveLimit(ctx context.Context, name string) error
+	Owners(ctx context.Context) (all []owners.State, counted bool, err error)
+	SetOwnerLimits(ctx context.Context, name string, l owners.Limits) error
+	Audit(ctx context.Context, q audit.Query) ([]audit.Entry, error)
 }
 
 // Schedules manages recurring tasks.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/internal/retries"
 	"github.com/mwqueue/mw/internal/retries/lookup"
 	"github.com/mwqueue/mw/submit"
@@ -39,6 +40,19 @@ const retryBatch = 100
 // returns its error. A matched array is retried with only its unsuccessful elements, and is not
 // reported if another retry of the same call includes those elements.
 func (d Direct) Retry(ctx context.Context, targets Targets, report func(of task.ID, as Ref, err error) error) error {
+	var retried []task.ID
+	err := d.retry(ctx, targets, func(of task.ID, as Ref, err error) error {
+		if as.ID != "" {
+			retried = append(retried, of)
+		}
+		return report(of, as, err)
+	})
+	_ = d.auditTasks(ctx, nil, "retry", "", retried...)
+	return err
+}
+
+func (d Direct) retry(ctx context.Context, targets Targets, report func(of task.ID, as Ref, err error) error) error {
+	ctx = caller.Inheriting(ctx) // A retry keeps the owner of the original.
 	order, err := d.retryOrder(ctx, targets.IDs)
 	if err != nil {
 		return err
@@ -308,7 +322,8 @@ func (d Direct) RetryElements(ctx context.Context, s Selection) (Ref, error) {
 	if err != nil {
 		return Ref{}, err
 	}
-	return d.resubmitElements(ctx, s, spec, family[0])
+	ref, err := d.resubmitElements(ctx, s, spec, family[0])
+	return ref, d.auditTasks(ctx, err, "retry", elementsText(s), s.ID)
 }
 
 // resubmitElements submits a retry of the selected elements of the run "old".

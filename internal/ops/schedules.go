@@ -3,6 +3,7 @@ package ops
 import (
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/jobscript"
@@ -100,7 +101,7 @@ func (d Direct) PutSchedule(ctx context.Context, name string, s task.Schedule) (
 	if err == nil && existed && (before.Cron != s.Cron || before.Zone != s.Zone || !sameSpec) {
 		replaced = new(newSchedule(submit.Schedule{Name: name, Schedule: before}))
 	}
-	return replaced, err
+	return replaced, d.audit(ctx, err, "cron add", name, strings.TrimSpace(s.Cron+" "+s.Zone))
 }
 
 // retime sets a schedule's cron expression and time zone. If either changes, the schedule restarts
@@ -122,32 +123,44 @@ type Timing struct {
 
 // Reschedule changes the timing of an existing schedule and keeps its spec.
 func (d Direct) Reschedule(ctx context.Context, name string, t Timing) error {
-	return d.updateSchedule(ctx, name, func(s *task.Schedule) error {
+	err := d.updateSchedule(ctx, name, func(s *task.Schedule) error {
 		retime(s, t.Cron, t.Zone)
 		setIf(&s.Overlap, t.Overlap)
 		setIf(&s.Missed, t.Missed)
 		return s.Validate()
 	})
+	return d.audit(ctx, err, "cron add", name, settingsText(t))
 }
 
 // PauseSchedule pauses a schedule for the given duration, or indefinitely if the duration is zero.
 func (d Direct) PauseSchedule(ctx context.Context, name string, duration time.Duration) error {
-	return d.updateSchedule(ctx, name, func(s *task.Schedule) error {
+	err := d.updateSchedule(ctx, name, func(s *task.Schedule) error {
 		if s.Paused = duration == 0; !s.Paused {
 			s.Last = time.Now().Add(duration) // Mark all scheduled times until the end of the pause as processed.
 		}
 		return nil
 	})
+	detail := ""
+	if duration != 0 {
+		detail = "for " + duration.String()
+	}
+	return d.audit(ctx, err, "cron pause", name, detail)
 }
 
 // ResumeSchedule ends a pause. Runs that fell into the pause do not count as missed.
 func (d Direct) ResumeSchedule(ctx context.Context, name string) error {
-	return d.updateSchedule(ctx, name, func(s *task.Schedule) error {
+	err := d.updateSchedule(ctx, name, func(s *task.Schedule) error {
 		if s.Paused || s.Last.After(time.Now()) {
 			s.Paused, s.Last = false, time.Time{}
 		}
 		return nil
 	})
+	return d.audit(ctx, err, "cron resume", name, "")
+}
+
+// DeleteSchedule deletes a schedule. See [submit.Client.DeleteSchedule].
+func (d Direct) DeleteSchedule(ctx context.Context, name string) error {
+	return d.audit(ctx, d.Client.DeleteSchedule(ctx, name), "cron rm", name, "")
 }
 
 func (d Direct) updateSchedule(ctx context.Context, name string, update func(*task.Schedule) error) error {
@@ -163,5 +176,8 @@ func (d Direct) updateSchedule(ctx context.Context, name string, update func(*ta
 // RunSchedule submits the schedule's task immediately. See [submit.Client.RunSchedule].
 func (d Direct) RunSchedule(ctx context.Context, name string) (Ref, error) {
 	h, err := d.Client.RunSchedule(ctx, name)
+	if h != nil {
+		d.AuditLog().Record(ctx, "cron run", name, "task "+h.ID().Short())
+	}
 	return newRef(h), err
 }

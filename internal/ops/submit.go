@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -134,7 +135,7 @@ func (d Direct) ResolveDependencies(ctx context.Context, deps []Dependency) (aft
 // tasksNamed returns the tasks with the given name. A dependency on success counts retries, so it needs
 // each piece of work once. The other conditions apply to the runs that have not been replaced.
 func (d Direct) tasksNamed(ctx context.Context, name string, ends task.Ending) (ids []task.ID, err error) {
-	q := submit.Query{Name: name, NoControl: true, Brief: true}
+	q := submit.Query{Name: name, Owner: caller.Scope(ctx), NoControl: true, Brief: true}
 	if cmp.Or(ends, task.IfDone) == task.IfDone {
 		if ids, err = d.Distinct(ctx, q); err != nil {
 			return nil, err

@@ -89,6 +89,14 @@ type DrainResult struct {
 // Drain drains or undrains one worker instance, or all instances with the given name.
 func (d Direct) Drain(ctx context.Context, worker string, drain task.Drain) ([]DrainResult, error) {
 	workers, err := d.Client.Drain(ctx, worker, drain)
+	action, detail := "undrain", ""
+	if drain.Draining {
+		action = "drain"
+	}
+	if drain.HandBack > 0 {
+		detail = "deadline " + time.Duration(drain.HandBack).String()
+	}
+	err = d.audit(ctx, err, action, worker, detail)
 	return views(workers, func(w submit.Worker) DrainResult {
 		return DrainResult{w.Instance, len(w.Assigned), drain.HandBack > 0 && !slices.Contains(w.Knows, task.WordDrain)}
 	}), err
@@ -155,7 +163,7 @@ func (d Direct) UpdateQueue(ctx context.Context, name string, u QueueUpdate) (Qu
 			q.Weight = 0 // The default weight is stored as 0.
 		}
 	})
-	return newQueueInfo(task.QueueState{Name: name, Queue: settings}), err
+	return newQueueInfo(task.QueueState{Name: name, Queue: settings}), d.audit(ctx, err, "queue set", name, settingsText(u))
 }
 
 // setIf sets *field to *value, unless value is nil.
@@ -183,6 +191,16 @@ func (d Direct) Limits(ctx context.Context) (limits []Limit, counted bool, err e
 		}
 		return v
 	}), counted, err
+}
+
+// SetLimit creates or updates a cluster-wide limit. See [submit.Client.SetLimit].
+func (d Direct) SetLimit(ctx context.Context, name string, l task.Limit) error {
+	return d.audit(ctx, d.Client.SetLimit(ctx, name, l), "limit set", name, l.String())
+}
+
+// RemoveLimit removes a cluster-wide limit. See [submit.Client.RemoveLimit].
+func (d Direct) RemoveLimit(ctx context.Context, name string) error {
+	return d.audit(ctx, d.Client.RemoveLimit(ctx, name), "limit rm", name, "")
 }
 
 // An Overview is a snapshot of the cluster for a dashboard. See [submit.Overview] for its fields.

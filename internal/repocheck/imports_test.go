@@ -18,11 +18,11 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	// The library, the master, the worker and the client.
 	{".", "submit worker coordinator access task/...", "the library is built on the client and the worker"},
 	{"master/...", "master/... internal/placement " + sharedByRoles, "roles import neither each other nor the server"},
-	{"submit/...", "submit/... internal/placement " + sharedByRoles, "roles import neither each other nor the server"},
+	{"submit/...", "submit/... internal/audit internal/placement " + sharedByRoles, "roles import neither each other nor the server"},
 	{"worker/...", "worker/... " + sharedByRoles, "roles import neither each other nor the server"},
 	{"worker/guard", "boottime worker/account", "the task supervisor needs only the clock and Unix accounts"},
 	{"coordinator/...", "coordinator/... task httpguard zkserver/wire", "the coordinator shares only the wire format with the server"},
-	{"internal/ops/...", "internal/ops/... internal/placement submit/... jobscript taskfile values " + sharedByRoles, "operations are built on the client"},
+	{"internal/ops/...", "internal/ops/... internal/audit internal/placement submit/... jobscript taskfile values " + sharedByRoles, "operations are built on the client"},
 
 	{"internal/retries/lookup", "internal/retries coordinator task/...", "all roles share the search for retries"},
 
@@ -31,6 +31,7 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"master/board", "task task/array master/arrays internal/placement", "the scheduler is pure"},
 	{"internal/placement master/arrays master/schedule values", "task/...", "a pure package needs only the task types"},
 	{"internal/seal", "task coordinator", "seals need only the task types and a session"},
+	{"internal/audit", "coordinator task", "the audit log needs only a session"},
 	{"internal/workerhealth", "", "the quarantine policy is pure"},
 	{"task/array access direct jobscript taskfile", "task", "a data format needs only the task types"},
 

@@ -17,6 +17,7 @@ func (b *Board) Moves(cost int) []Move {
 	// Compute the workers' capacities only if some unit may need a worker.
 	if b.units.count[waiting]+b.units.count[directive]+len(b.recovery.lost)+len(b.arrays.byTask) > 0 {
 		p.capacities = b.workers.capacities(b.quarantine.emptying)
+		b.owners.countSlots(p.capacities)
 	}
 	if len(b.limits.byName) > 0 {
 		b.limits.recount(b.classes.all, b.workers.hasUnknownUsage())
@@ -64,9 +65,9 @@ func (p *planner) add(m Move) {
 	}
 }
 
-// assignWaiting assigns waiting units. Queues get their fair share of the slots, and within a class
-// the oldest unit always goes first. A class that fits on no worker does not block other classes. A
-// unit whose read is pending blocks younger units until the read completes.
+// assignWaiting assigns waiting units. Queues and owners get their fair share of the slots, and within
+// a class the oldest unit always goes first. A class that fits on no worker does not block other classes.
+// A unit whose read is pending blocks younger units until the read completes.
 func (p *planner) assignWaiting() {
 	b := p.b
 	if p.budget <= 0 || !p.anyAvailable() {
@@ -85,7 +86,7 @@ func (p *planner) assignWaiting() {
 			return
 		}
 		c, u := s.candidates[0], s.candidates[0].units.first()
-		if c.priority <= 0 && anyUnread && oldestUnread.compare(u) < 0 {
+		if c.priority <= 0 && anyUnread && oldestUnread.compare(u) < 0 && !s.overtakesUnread(c, b.ready.unread()) {
 			return
 		}
 		if c.isArray && !p.prepareArray(u, b.units.get(u)) {
@@ -94,6 +95,11 @@ func (p *planner) assignWaiting() {
 		}
 		avoid := b.recovery.workersToAvoid(u, "")
 		i := p.chooseWorker(c.class, avoid != nil, avoid)
+		if i >= 0 && s.needsFreeSlot && p.capacities[i].free == 0 {
+			p.stopPrefetchOn(c.class)
+			s.candidates = s.candidates[1:]
+			continue
+		}
 		if i < 0 || c.isArray && p.capacities[i].free == 0 {
 			if i < 0 && c.mayStart() {
 				b.ready.block(c.class, p.capacities)

@@ -229,17 +229,17 @@ func (p *planner) completeBulk(q *bulkRequest) {
 // Match returns the unfinished tasks that are in the given queue, or in any queue if its name is
 // empty. The last two parameters select the tasks that are waiting, and those that are held. It
 // scans all tasks. The below parameter has the same meaning as in [Board.Named].
-func (b *Board) Match(below task.Seq, queue string, ifWaiting, ifHeld bool) bulk.Match {
+func (b *Board) Match(below task.Seq, queue, owner string, ifWaiting, ifHeld bool) bulk.Match {
 	last, ok := b.units.lastBelow(below)
 	if !b.leading || !ok {
 		return bulk.Match{}
 	}
-	m := bulk.Match{Tree: b.roots[task.TasksPath], Next: uint32(last + 1)}
+	m := bulk.Match{Tree: b.roots[task.TasksPath], Owner: owner, Next: uint32(last + 1)}
 	for u, r := range b.units.all() {
 		c, isHeld := b.classes.of(r), b.directives.holds[u].held
 		switch {
 		case r.isFinal() || r.state == directive:
-		case r.class != unread && queue != "" && c.queueName != queue:
+		case r.class != unread && (queue != "" && c.queueName != queue || owner != "" && c.ownerName != owner):
 		// A held record with this capability may be the start request of an atomic group, which is not a task.
 		case !r.isPending() || r.readAt == 0 || c.isArray || isHeld && slices.Contains(c.requires, "held_with"):
 			m.Unsure.Add(uint32(u.Task))

@@ -323,7 +323,7 @@ func (t *limitTable) updateReservations(ready *readySet, workers []capacity) {
 			continue
 		}
 		for _, k := range c.claims {
-			if old, ok := holder[k.limit]; !ok || c.before(old) {
+			if old, ok := holder[k.limit]; !ok || c.precedes(old) {
 				holder[k.limit] = c
 			}
 		}
@@ -342,7 +342,7 @@ func (t *limitTable) updateReservations(ready *readySet, workers []capacity) {
 	}
 	for _, c := range claimants { // A class appears twice if it has both ordinary waiting units and waiting suspects.
 		for i, k := range c.claims {
-			c.claims[i].outranks = k.outranks || k.reserved.class != nil && c.before(holder[k.limit])
+			c.claims[i].outranks = k.outranks || k.reserved.class != nil && c.precedes(holder[k.limit])
 		}
 	}
 }
@@ -356,7 +356,7 @@ func (c *class) needsLimitReservation(workers []capacity) bool {
 	if needsOne || slices.ContainsFunc(c.claims, exceedsLimit) {
 		return false
 	}
-	return c.queue.isOpen() && slices.ContainsFunc(workers, func(w capacity) bool { return w.canRun(c) })
+	return c.queue.isOpen() && c.usage.isOpen() && slices.ContainsFunc(workers, func(w capacity) bool { return w.canRun(c) })
 }
 
 // reserveFor starts, continues or pauses the reservation for the candidate's first unit.

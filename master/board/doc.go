@@ -15,7 +15,7 @@
 // # Terms
 //
 //	unit       what is assigned: a task, or a range of an array's elements
-//	class      units with the same queue, priority and requirements
+//	class      units with the same queue, owner, priority and requirements
 //	move       a planned atomic write to ZooKeeper
 //	question   a read request; its result is an answer
 //	listing    the children of a znode at some zxid
@@ -31,6 +31,7 @@
 //	scheduling_classes.go       classTable    scheduling classes
 //	ready_queue.go              readySet      waiting units by class, in scheduling order
 //	fair_share.go               queueTable    task queues and their shares
+//	owners.go                   ownerTable    owners, their usage and their limits
 //	concurrency_rate_limits.go  limitTable    cluster-wide concurrency and rate limits
 //	workers.go                  workerTable   workers, their assignments and their capacity
 //	read_scheduling.go          readQueue     pending reads, by urgency
@@ -67,7 +68,9 @@
 // # Scheduling order
 //
 // A free slot goes to the queue with the lowest recent usage relative to its weight. Usage is
-// tracked within a term only; each term starts from the current assignments.
+// tracked within a term only; each term starts from the current assignments. Within the queue, the
+// slot goes to the owner with the lowest recent usage; see fair_share_owners.go. The following rules
+// order the units of one owner.
 //
 // Within a class, the oldest unit goes first, to the worker with the most free slots. Classes are
 // ordered by the submit time of their oldest unit, and each priority level makes a unit count as

@@ -140,6 +140,7 @@ type share struct {
 	queue      *queue
 	candidates []candidate
 	usage      float64 // cached queue.usage
+	contention         // zero if the candidates have one owner
 }
 
 type shares []share
@@ -182,6 +183,7 @@ func (t *queueTable) startRound(cs []candidate) shares {
 			q.recent, q.updatedAt = max(q.average(now), level*float64(q.Share())), now
 		}
 		q.waitedRound, ss[i].usage = t.round, q.usage(now)
+		ss[i].splitByOwner()
 	}
 	return ss
 }
@@ -206,6 +208,7 @@ func (ss shares) next() *share {
 	var best *share
 	for i := range ss {
 		s := &ss[i]
+		s.nextOwner()
 		if len(s.candidates) > 0 && (best == nil || s.usage < best.usage || s.usage == best.usage && s.candidates[0].before(best.candidates[0])) {
 			best = s
 		}

@@ -9,7 +9,8 @@ import (
 // A reservation sets aside part of one worker for a large unit. Without it, smaller units would
 // take every slot or resource that becomes free, and the large unit would starve. The reservation
 // goes to the oldest unit that has waited for reserveAfter without fitting on any worker. Other
-// units may use the rest of the reserved worker.
+// units may use the rest of the reserved worker. An owner with less usage of the same queue may use all
+// of it.
 //
 // The reserved part is idle until the worker's running tasks finish, which may take a long time. A
 // reservation therefore has a timeout. After a timeout, nothing is reserved for the same duration,
@@ -73,7 +74,7 @@ func (s *readySet) oldestStarving() (oldest *class, anyBlocked bool) {
 			continue
 		}
 		anyBlocked = true
-		if next := s.candidate(c, &c.waiting); s.isStarving(c) && (first.class == nil || next.before(first)) {
+		if next := s.candidate(c, &c.waiting); s.isStarving(c) && (first.class == nil || next.precedes(first)) {
 			first = next
 		}
 	}

@@ -328,9 +328,9 @@ const (
 	positionListed = 5
 )
 
-// position returns the number of units that precede u in its task queue, and the first few of them.
-// It returns -1 if u is not waiting or its spec is unread. For long queues, the count may include
-// stale entries.
+// position returns the number of the same owner's units that precede u in its task queue, and the first
+// few of them. It returns -1 if u is not waiting or its spec is unread. For long queues, the count may
+// include stale entries.
 func (s *readySet) position(u Unit) (n int, next []Unit) {
 	r := s.units.get(u)
 	if r == nil || r.state != waiting || r.class == unread {
@@ -341,7 +341,7 @@ func (s *readySet) position(u Unit) (n int, next []Unit) {
 	due := s.due(own, u)
 	s.sort()
 	for _, c := range s.classes.all[plain:] {
-		if c.queue != own.queue {
+		if c.usage != own.usage {
 			continue
 		}
 		ahead := c.waiting.units
@@ -385,6 +385,7 @@ func (b *Board) Place(u Unit) task.Place {
 		return p
 	}
 	c := b.units.classOf(u)
+	b.describeOwner(c, &p)
 	other, worker := b.reservation.blocker(c, &b.ready, &b.workers)
 	if worker == "" {
 		other, worker = b.quarantine.blocker(c, &b.workers)

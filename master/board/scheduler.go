@@ -20,6 +20,7 @@ type Board struct {
 	clock       clock
 	events      eventLog
 	queues      queueTable
+	owners      ownerTable
 	limits      limitTable
 	classes     classTable
 	units       unitTable
@@ -65,8 +66,9 @@ func New(l Limits, now time.Time) *Board {
 	b := &Board{roots: make(map[string]int64), clock: clock{start: now.Add(-1), now: now}}
 	c, units, workers := &b.clock, &b.units, &b.workers
 	b.queues = newQueueTable(c)
+	b.owners = newOwnerTable(c, b.queues.unknown)
 	b.limits = limitTable{clock: c, byName: make(map[string]*limit)}
-	b.classes = newClassTable(&b.queues, &b.limits, l.Knows)
+	b.classes = newClassTable(&b.queues, &b.owners, &b.limits, l.Knows)
 	b.units = unitTable{clock: c, classes: &b.classes}
 	b.ready = readySet{units: units, classes: &b.classes}
 	b.workers = workerTable{clock: c, events: &b.events, units: units, classes: &b.classes, byName: make(map[string]*worker)}

@@ -17,12 +17,13 @@ type classKey struct {
 	isArray   bool
 	isHook    bool // see [Board.Hooks]
 	queueName string
+	ownerName string
 	needs     string // see [task.Demand.Key]
 	excluded  string // the workers that have declined the units; see exclusionKey
 }
 
 func classKeyOf(s task.Spec) classKey {
-	k := classKey{priority: int8(s.Urgency()), isArray: s.Array != nil, isHook: s.HookOf != "", queueName: s.QueueName(), needs: s.Demand().Key()}
+	k := classKey{priority: int8(s.Urgency()), isArray: s.Array != nil, isHook: s.HookOf != "", queueName: s.QueueName(), ownerName: ownerOf(&s), needs: s.Demand().Key()}
 	switch len(s.Requires) {
 	case 0:
 	case 1:
@@ -34,10 +35,11 @@ func classKeyOf(s task.Spec) classKey {
 }
 
 // A class groups the units that are interchangeable for scheduling: they have the same queue,
-// priority and requirements.
+// owner, priority and requirements.
 type class struct {
 	classKey
 	queue       *queue      // nil if the class's ID is free
+	usage       *ownerUsage // the owner's usage of the queue
 	waiting     readyQueue  // waiting units, except suspects
 	suspects    readyQueue  // waiting units that must run in isolation
 	fullDemand  task.Demand // the demand in the spec
@@ -58,7 +60,7 @@ type class struct {
 // capacity. Unlike the capacity check, its result is never cached. Any condition that can change
 // while the workers stay the same must therefore be checked here.
 func (c *class) mayStart() bool {
-	return c.queue != nil && len(c.unsupported) == 0 && c.queue.isOpen() && c.fitsLimits()
+	return c.queue != nil && len(c.unsupported) == 0 && c.queue.isOpen() && c.usage.isOpen() && c.fitsLimits()
 }
 
 // A classID is an index into classTable.all.
@@ -66,12 +68,13 @@ type classID uint16
 
 const (
 	unread classID = iota // units whose spec has not been read
-	plain                 // tasks with the default queue and priority, and no requirements
+	plain                 // tasks with the default queue and priority, and neither an owner nor requirements
 )
 
 // A classTable allocates classes and frees those that are unused.
 type classTable struct {
 	queues    *queueTable
+	owners    *ownerTable
 	limits    *limitTable
 	supported []string // this master's capabilities
 
@@ -87,11 +90,13 @@ type classTable struct {
 
 // newClassTable returns a table that contains the two built-in classes, [unread] and [plain]. They
 // are never freed.
-func newClassTable(queues *queueTable, limits *limitTable, supported []string) classTable {
+func newClassTable(queues *queueTable, owners *ownerTable, limits *limitTable, supported []string) classTable {
 	k := classKeyOf(task.Spec{})
+	q := queues.get(k.queueName)
 	return classTable{
-		queues: queues, limits: limits, supported: supported,
-		all: []*class{{queue: queues.unknown}, {classKey: k, queue: queues.get(k.queueName)}}, ids: map[classKey]classID{k: plain},
+		queues: queues, owners: owners, limits: limits, supported: supported,
+		all: []*class{{queue: queues.unknown, usage: owners.usageOf(queues.unknown, "")}, {classKey: k, queue: q, usage: owners.usageOf(q, "")}},
+		ids: map[classKey]classID{k: plain},
 	}
 }
 
@@ -117,6 +122,7 @@ func (t *classTable) intern(s task.Spec, declinedBy ...string) (id classID, ok b
 	t.hasExclusions = t.hasExclusions || k.excluded != ""
 	t.ids[k] = id
 	*t.all[id] = class{classKey: k, queue: t.queues.get(k.queueName), fullDemand: s.Demand(), requires: s.Requires, unsupported: s.Unknown(t.supported)}
+	t.all[id].usage = t.owners.usageOf(t.all[id].queue, k.ownerName)
 	t.limits.splitDemand(t.all[id])
 	return id, true
 }
@@ -130,13 +136,15 @@ func (t *classTable) splitDemands() {
 	}
 }
 
-// moveAssigned transfers n assignments between classes, and between their queues.
+// moveAssigned transfers n assignments between classes, and between their queues and owners.
 func (t *classTable) moveAssigned(fromID, toID classID, n int, now time.Duration) {
 	from, to := t.all[fromID], t.all[toID]
 	from.assigned -= n
 	to.assigned += n
 	if n > 0 && from != to {
 		t.usageVersion++
+		from.usage.addExisting(-n, from.fullDemand.Slots())
+		to.usage.addExisting(n, to.fullDemand.Slots())
 	}
 	if from.queue != to.queue {
 		from.queue.addExisting(-n, now)
@@ -188,5 +196,6 @@ func (t *classTable) compact(records *recordStore, now time.Duration) bool {
 		t.free = append(t.free, classID(id))
 	}
 	t.queues.removeUnused(usedQueues)
+	t.owners.removeUnused(t.all)
 	return true
 }

@@ -25,7 +25,7 @@ type usageSummary struct {
 	unread   int
 	bytes    int64
 	added    uint32
-	settings int64 // the sum of the zxids of the queues with limits
+	settings int64 // the sum of the zxids of the queues and owners with limits
 }
 
 const (
@@ -44,7 +44,7 @@ func (r *record) isBacklog() bool { return r.isPending() || r.state == parked }
 // the record cannot have changed since the last call, or if it is too early for another scan.
 func (b *Board) DueBacklog() (record limits.Record, ok bool) {
 	w, t := &b.waiting, &b.units
-	now := usageSummary{added: 1} // differs from the zero summary, so that each term reports a record
+	now := usageSummary{added: 1, settings: b.owners.waitingLimitsVersion()} // differs from the zero summary, so that each term reports a record
 	for _, q := range b.queues.byName {
 		if q.waitingLimit() != (limits.Usage{}) {
 			now.settings += q.zxid
@@ -80,8 +80,8 @@ func (b *Board) isLoaded() bool {
 	return b.waiting.loaded
 }
 
-// Backlog returns the usage and the limits of the cluster and of each queue that has a limit. It
-// scans all tasks. A task whose spec has not been read counts only for the cluster.
+// Backlog returns the usage and the limits of the cluster and of each queue and owner that has a
+// limit. It scans all tasks. A task whose spec has not been read counts only for the cluster.
 func (b *Board) Backlog() limits.Record {
 	var record limits.Record
 	byClass, anyUnread := make([]limits.Usage, len(b.classes.all)), false
@@ -98,7 +98,7 @@ func (b *Board) Backlog() limits.Record {
 	}
 	used := make(map[limits.Scope]limits.Usage)
 	for id, usage := range byClass {
-		for _, scope := range limits.ScopesOf(limits.Task{Queue: b.classes.all[id].queueName}) {
+		for _, scope := range limits.ScopesOf(limits.Task{Queue: b.classes.all[id].queueName, Owner: b.classes.all[id].ownerName}) {
 			used[scope] = used[scope].Plus(usage)
 		}
 	}
@@ -108,6 +108,7 @@ func (b *Board) Backlog() limits.Record {
 			record.Scopes = append(record.Scopes, limits.Entry{Scope: limits.Scope{Kind: limits.KindQueue, Name: name}, Limit: limit})
 		}
 	}
+	record.Scopes = append(record.Scopes, b.owners.waitingScopes(used)...)
 	for i, e := range record.Scopes {
 		record.Scopes[i].Used = used[e.Scope]
 	}

@@ -46,7 +46,7 @@ func (c *capacity) take(of *class) {
 // hasRoom reports whether a unit of the class fits. Units that need resources are never prefetched,
 // because they would hold the resources while waiting for a slot.
 func (c *capacity) hasRoom(of *class) bool {
-	if c.reserved != nil && c.reserved != of {
+	if c.reserved != nil && c.reserved != of && !of.hasLowerUsage(c.reserved) {
 		return c.hasRoomBeside(c.reserved.demand, of.demand)
 	}
 	if c.assumeEmpty || len(of.demand.Needs) == 0 {

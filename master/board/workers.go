@@ -185,19 +185,22 @@ func (t *workerTable) countAssigned(w *worker, r *record, n int) {
 	c := t.classes.of(r)
 	c.assigned += n
 	c.queue.add(n, t.clock.elapsed())
+	c.usage.add(n, c.fullDemand.Slots())
 }
 
-// recountAssigned recomputes the number of assigned units of every class and queue.
+// recountAssigned recomputes the number of assigned units of every class, queue and owner.
 func (t *workerTable) recountAssigned() {
 	for _, c := range t.classes.all {
 		c.assigned = 0
 	}
 	t.classes.queues.resetUsage()
+	t.classes.owners.resetUsage()
 	for _, w := range t.byName {
 		for u := range w.assigned {
 			c := t.units.classOf(u)
 			c.assigned++
 			c.queue.addExisting(1, t.clock.elapsed())
+			c.usage.addExisting(1, c.fullDemand.Slots())
 		}
 	}
 }

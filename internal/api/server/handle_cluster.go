@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/audit"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/owners"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -52,6 +54,21 @@ func (s *Server) routeCluster() {
 	})
 	handle(s, api.RemoveLimit, func(c *call, ctx context.Context, in api.Name) (api.None, error) {
 		return acknowledge(c.queue.RemoveLimit(ctx, in.Name))
+	})
+	handle(s, api.ListOwners, func(c *call, ctx context.Context, _ api.None) (api.Owners, error) {
+		all, counted, err := c.queue.Owners(ctx)
+		return api.Owners{Owners: all, Counted: counted}, err
+	})
+	handle(s, api.SetOwnerLimits, func(c *call, ctx context.Context, in api.Named[owners.Limits]) (api.None, error) {
+		return acknowledge(c.queue.SetOwnerLimits(ctx, in.Name, in.Body))
+	})
+	handle(s, api.ListAudit, func(c *call, ctx context.Context, in api.AuditQuery) (api.AuditEntries, error) {
+		q := audit.Query{User: in.User, Task: in.Task, Limit: in.Limit}
+		if in.Since != 0 {
+			q.Since = time.Now().Add(-in.Since)
+		}
+		entries, err := c.queue.Audit(ctx, q)
+		return api.AuditEntries{Entries: entries}, err
 	})
 }
 

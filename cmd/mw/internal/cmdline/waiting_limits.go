@@ -34,8 +34,8 @@ func SizeFlag(c *cli.Context, name string) (int64, error) {
 // fullHint returns the remedies for a submit that exceeds a limit on waiting tasks.
 func fullHint(e *submit.FullError) string {
 	command := "mw master --max-waiting"
-	if e.Scope == backlog.KindQueue {
-		command = "mw queue set " + e.Name + " --max-waiting"
+	if e.Scope != backlog.KindCluster {
+		command = "mw " + e.Scope + " set " + e.Name + " --max-waiting"
 	}
 	if e.Bytes {
 		command += "-bytes"

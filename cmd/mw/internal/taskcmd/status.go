@@ -209,6 +209,7 @@ func printStatus(w io.Writer, t ops.Details, env bool) error {
 		field(name, fmt.Sprintf("%d bytes", n))
 	}
 	field("after", console.Abbreviate(view.DependenciesText(t.Spec.After), 400))
+	field("owner", console.Abbreviate(t.Owner, 70))
 	field("schedule", t.Spec.Schedule)
 	field("queue", t.Spec.Queue)
 	field("needs", console.Abbreviate(t.Spec.Needs.String(), 400))

@@ -1,0 +1,146 @@
+package clustercmd
+
+import (
+	"cmp"
+	"strconv"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/connect"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/owners"
+	"github.com/mwqueue/mw/task"
+	"github.com/urfave/cli/v2"
+)
+
+// OwnerCommand returns the "mw owner" command.
+func OwnerCommand() *cli.Command {
+	defaultFlag := func() cli.Flag {
+		return &cli.BoolFlag{Name: "default", Usage: "change the default limits, which apply to each owner"}
+	}
+	return &cli.Command{
+		Name:      "owner",
+		Usage:     "show each owner's usage, and manage per-owner limits",
+		UsageText: "mw owner [ls]\n   mw owner set NAME|--default [--max-running N] [--max-waiting N]\n   mw owner reset NAME|--default",
+		Description: `A task belongs to the user who submitted it. Within a queue, a free slot goes to
+the owner with the least recent usage (fair share).
+
+An owner's limits apply to all queues together. The row * holds the default
+limits. USAGE is the average number of slots that the owner has occupied in
+about the last five minutes. If no master is reachable, the counts are shown as
+question marks.
+
+Examples:
+   mw owner
+   mw owner set --default --max-running 50 --max-waiting 100000
+   mw owner set ci --max-running 0
+   mw owner reset ci`,
+		Flags: cmdline.GlobalFlags(),
+		Subcommands: []*cli.Command{
+			{
+				Name: "ls", Usage: "list the owners", UsageText: "mw owner ls [flags]",
+				Description: "This is the same as \"mw owner\" without a subcommand. See \"mw help owner\".",
+				Flags:       cmdline.GlobalFlags(),
+				Action:      connect.ListAction(printOwners),
+			},
+			{
+				Name: "set", Usage: "set an owner's limits", UsageText: "mw owner set [flags] NAME|--default",
+				Description: "Sets the given limits, then lists all owners. An owner's own limit overrides the\ndefault. Lowering a limit does not stop running tasks.",
+				Flags: append([]cli.Flag{
+					defaultFlag(),
+					&cli.IntFlag{Name: "max-running", Usage: "run at most `N` tasks or array elements at a time; 0 means no limit", DefaultText: "unchanged"},
+					&cli.IntFlag{Name: "max-waiting", Usage: "reject submits beyond `N` waiting tasks; 0 means no limit", DefaultText: "unchanged"},
+				}, cmdline.GlobalFlags()...),
+				Action: cmdline.FlagsAfterName(setOwnerLimits),
+			},
+			{
+				Name: "reset", Usage: "remove an owner's limits", UsageText: "mw owner reset [flags] NAME|--default",
+				Description: "Removes the owner's own limits, so that the default limits apply. It then lists\nall owners.",
+				Flags:       append([]cli.Flag{defaultFlag()}, cmdline.GlobalFlags()...),
+				Action:      cmdline.FlagsAfterName(func(c *cli.Context) error { return changeOwner(c, owners.Limits{}) }),
+			},
+		},
+		Action: connect.ListAction(printOwners),
+	}
+}
+
+func setOwnerLimits(c *cli.Context) error {
+	var l owners.Limits
+	for _, flag := range []struct {
+		name  string
+		limit **int
+	}{{"max-running", &l.MaxRunning}, {"max-waiting", &l.MaxWaiting}} {
+		if n := c.Int(flag.name); n < 0 {
+			return cmdline.Usagef(c, "--%s is %d, must not be negative", flag.name, n)
+		} else if c.IsSet(flag.name) {
+			*flag.limit = &n
+		}
+	}
+	if l == (owners.Limits{}) {
+		return cmdline.Usagef(c, "set needs --max-running or --max-waiting")
+	}
+	return changeOwner(c, l)
+}
+
+// changeOwner stores the limits of the owner that the command line names, and lists all owners.
+func changeOwner(c *cli.Context, l owners.Limits) error {
+	name := cmp.Or(c.Args().First(), owners.Default)
+	if c.NArg() > 1 || c.Args().Present() == c.Bool("default") {
+		return cmdline.Usagef(c, "%s needs either one owner or --default", c.Command.Name)
+	}
+	if err := task.CheckOwner(c.Args().First()); err != nil && c.Args().Present() {
+		return cmdline.Usagef(c, "%v", err)
+	}
+	if err := cmdline.CheckOutput(c); err != nil {
+		return err
+	}
+	return connect.WithClient(c, func(client ops.Queue) error {
+		if err := client.SetOwnerLimits(c.Context, name, l); err != nil {
+			return err
+		}
+		return printOwners(c, client)
+	})
+}
+
+// ownerJSON is the JSON output for an owner. Its own fields are nil if no master responded.
+type ownerJSON struct {
+	owners.State
+	Waiting  *int     `json:"waiting,omitempty"`
+	Assigned *int     `json:"assigned,omitempty"`
+	Usage    *float64 `json:"usage,omitempty"`
+}
+
+func printOwners(c *cli.Context, client ops.Queue) error {
+	all, counted, err := client.Owners(c.Context)
+	if err != nil {
+		return err
+	}
+	if !counted {
+		noteUncounted()
+	}
+	limit := func(n int) string {
+		if n == 0 {
+			return ""
+		}
+		return strconv.Itoa(n)
+	}
+	return cmdline.Listing[owners.State]{
+		Rows:   all,
+		Header: []string{"OWNER", "WAITING", "ASSIGNED", "USAGE", "MAX-RUNNING", "MAX-WAITING"},
+		Cells: func(o owners.State) []string {
+			waiting, assigned, usage := "?", "?", "?"
+			if o.Name == owners.Default {
+				waiting, assigned, usage = "", "", ""
+			} else if counted {
+				waiting, assigned, usage = strconv.Itoa(o.Waiting), strconv.Itoa(o.Assigned), strconv.FormatFloat(o.Usage, 'f', 1, 64)
+			}
+			return []string{o.Name, waiting, assigned, usage, limit(o.MaxRunning), limit(o.MaxWaiting)}
+		},
+		ID: func(o owners.State) string { return o.Name },
+		JSON: func(o owners.State) any {
+			if !counted {
+				return ownerJSON{State: o}
+			}
+			return ownerJSON{o, &o.Waiting, &o.Assigned, &o.Usage}
+		},
+	}.Print(c)
+}

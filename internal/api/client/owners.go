@@ -1,0 +1,31 @@
+package client
+
+import (
+	"context"
+	"time"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/audit"
+	"github.com/mwqueue/mw/internal/owners"
+)
+
+// Owners implements [ops.Cluster].
+func (c *Client) Owners(ctx context.Context) (all []owners.State, counted bool, err error) {
+	out, err := call(ctx, c, api.ListOwners, api.None{})
+	return out.Owners, out.Counted, err
+}
+
+// SetOwnerLimits implements [ops.Cluster].
+func (c *Client) SetOwnerLimits(ctx context.Context, name string, l owners.Limits) error {
+	return do(ctx, c, api.SetOwnerLimits, named(name, l))
+}
+
+// Audit implements [ops.Cluster].
+func (c *Client) Audit(ctx context.Context, q audit.Query) ([]audit.Entry, error) {
+	in := api.AuditQuery{User: q.User, Task: q.Task, Limit: q.Limit}
+	if !q.Since.IsZero() {
+		in.Since = max(time.Since(q.Since), time.Nanosecond)
+	}
+	out, err := call(ctx, c, api.ListAudit, in)
+	return out.Entries, err
+}

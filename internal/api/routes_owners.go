@@ -1,0 +1,45 @@
+package api
+
+import (
+	"time"
+
+	"github.com/mwqueue/mw/internal/audit"
+	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/owners"
+	"github.com/mwqueue/mw/task"
+)
+
+// These routes manage the limits of owners, and read the audit log.
+var (
+	ListOwners = Call[None, Owners]{
+		Name: "listOwners", Method: "GET", Path: "/v1/owners", Role: auth.Viewer,
+		Summary: "List the owners with their usage and limits",
+	}
+	SetOwnerLimits = Call[Named[owners.Limits], None]{
+		Name: "setOwnerLimits", Method: "POST", Path: "/v1/owners/{name}/limits", Role: auth.Admin,
+		Summary: "Change the given limits of an owner, or remove all limits if none is given. The name * selects the default",
+	}
+	ListAudit = Call[AuditQuery, AuditEntries]{
+		Name: "listAudit", Method: "GET", Path: "/v1/audit", Role: auth.Viewer,
+		Summary: "Read the audit log",
+	}
+)
+
+// Owners lists the owners.
+type Owners struct {
+	Owners  []owners.State `json:"owners"`
+	Counted bool           `json:"counted"` // False if no master provided the task counts and the usage.
+}
+
+// An AuditQuery filters the audit log.
+type AuditQuery struct {
+	User  string        `query:"user"`
+	Task  task.ID       `query:"task"`
+	Since time.Duration `query:"since"` // Return only the entries of this recent period, such as 24h.
+	Limit int           `query:"limit"` // Return only this many of the newest matches. Default: all.
+}
+
+// AuditEntries lists entries of the audit log, oldest first.
+type AuditEntries struct {
+	Entries []audit.Entry `json:"entries"`
+}

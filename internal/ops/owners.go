@@ -1,0 +1,24 @@
+package ops
+
+import (
+	"context"
+
+	"github.com/mwqueue/mw/internal/owners"
+	"github.com/mwqueue/mw/task"
+)
+
+// SetOwnerLimits changes the limits that are set in l, for one owner or for [owners.Default]. If none
+// is set, it removes the stored limits, so that the owner inherits the default.
+func (d Direct) SetOwnerLimits(ctx context.Context, name string, l owners.Limits) error {
+	if err := task.CheckOwner(name); err != nil && name != owners.Default {
+		return InvalidError("owner: " + err.Error())
+	}
+	if running, waiting := l.Effective(owners.Limits{}); running < 0 || waiting < 0 {
+		return InvalidError("an owner's limit must not be negative")
+	}
+	err := d.Client.SetOwnerLimits(ctx, name, l)
+	if l == (owners.Limits{}) {
+		return d.audit(ctx, err, "owner reset", name, "")
+	}
+	return d.audit(ctx, err, "owner set", name, settingsText(l))
+}

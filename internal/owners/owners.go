@@ -1,0 +1,78 @@
+// Package owners defines the per-owner limits, and the master's report on each owner. It is pure.
+package owners
+
+import (
+	"cmp"
+	"encoding/json"
+)
+
+const (
+	// Path is the parent of the znodes with [Limits], which are named after their owners.
+	Path = "/owners"
+
+	// Default names the limits that apply to every owner. It is not a valid owner name.
+	Default = "*"
+
+	// Capability is the capability of masters to enforce [Limits]. No task requires it.
+	Capability = "owners"
+
+	// MaxSettings is the maximum number of children of [Path].
+	MaxSettings = 1000
+)
+
+// Limits bounds one owner's tasks in all queues together. A nil field inherits the [Default], and 0
+// means no limit.
+type Limits struct {
+	MaxRunning *int `json:"max_running,omitempty"`
+	MaxWaiting *int `json:"max_waiting,omitempty"`
+}
+
+// Parse parses the data of an owner's znode. A malformed or negative field is left nil.
+func Parse(data []byte) Limits {
+	var fields map[string]json.RawMessage
+	_ = json.Unmarshal(data, &fields)
+	number := func(name string) (n *int) {
+		if json.Unmarshal(fields[name], &n) != nil || n == nil || *n < 0 {
+			return nil
+		}
+		return n
+	}
+	return Limits{MaxRunning: number("max_running"), MaxWaiting: number("max_waiting")}
+}
+
+// Update encodes the fields of l that are set, and preserves all other fields of the old data.
+func (l Limits) Update(old []byte) []byte {
+	var fields map[string]json.RawMessage
+	if json.Unmarshal(old, &fields) != nil || fields == nil {
+		fields = make(map[string]json.RawMessage)
+	}
+	data, _ := json.Marshal(l) // none of these calls can fail
+	_ = json.Unmarshal(data, &fields)
+	data, _ = json.Marshal(fields)
+	return data
+}
+
+// Effective returns the limits that apply, given the default limits. 0 means no limit.
+func (l Limits) Effective(defaults Limits) (running, waiting int) {
+	return valueOf(cmp.Or(l.MaxRunning, defaults.MaxRunning)), valueOf(cmp.Or(l.MaxWaiting, defaults.MaxWaiting))
+}
+
+func valueOf(n *int) int {
+	if n == nil {
+		return 0
+	}
+	return *n
+}
+
+// A State describes one owner.
+type State struct {
+	Name string `json:"name"` // The owner, or "*" for the default limits.
+
+	// The limits that apply to the owner, including inherited limits. 0 means no limit.
+	MaxRunning int `json:"max_running"`
+	MaxWaiting int `json:"max_waiting"`
+
+	Waiting  int     `json:"waiting"`
+	Assigned int     `json:"assigned"`
+	Usage    float64 `json:"usage"` // The moving average of the slots that the owner occupies.
+}

@@ -1,0 +1,120 @@
+package submit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/backlog"
+	"github.com/mwqueue/mw/internal/owners"
+)
+
+// Owners returns the owners that have limits, unfinished tasks or recent usage, sorted by name. The
+// counts come from the master. If the master does not respond within a second, the "counted" result
+// is false, and owners without limits are missing.
+func (c *Client) Owners(ctx context.Context) (all []owners.State, counted bool, err error) {
+	var limits map[string]owners.Limits
+	var states []owners.State
+	err = c.withSession(ctx, func(s *coordinator.Session) (err error) {
+		if limits, err = readOwnerLimits(ctx, s); err != nil {
+			return err
+		}
+		ctx, cancel := context.WithTimeout(ctx, shortQueryTimeout)
+		defer cancel()
+		counted = c.master.query(ctx, s, "/owners", &states) == nil
+		return nil
+	})
+	if err != nil {
+		return nil, false, fmt.Errorf("submit: list owners: %w", err)
+	}
+	byName := make(map[string]owners.State)
+	for name := range limits {
+		byName[name] = owners.State{Name: name}
+	}
+	for _, state := range states {
+		byName[state.Name] = state
+	}
+	all = make([]owners.State, 0, len(byName))
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		state := byName[name]
+		state.MaxRunning, state.MaxWaiting = limits[name].Effective(limits[owners.Default])
+		all = append(all, state)
+	}
+	return all, counted, nil
+}
+
+func readOwnerLimits(ctx context.Context, s *coordinator.Session) (map[string]owners.Limits, error) {
+	names, err := children(ctx, s, owners.Path)
+	if err != nil {
+		return nil, err
+	}
+	paths := make([]string, len(names))
+	for i, name := range names {
+		paths[i] = owners.Path + "/" + name
+	}
+	limits := make(map[string]owners.Limits)
+	for i, got := range s.GetEach(ctx, paths) {
+		if got.Err == nil {
+			limits[names[i]] = owners.Parse(got.Bytes)
+		} else if !errors.Is(got.Err, coordinator.ErrNoNode) {
+			return nil, got.Err
+		}
+	}
+	return limits, nil
+}
+
+// SetOwnerLimits stores the limits that are set in l, for an owner or for [owners.Default]. If none is
+// set, it removes the stored limits. It retries until ctx is done. The error wraps [ErrNotUnderstood]
+// if the master does not support limits for owners.
+func (c *Client) SetOwnerLimits(ctx context.Context, name string, l owners.Limits) error {
+	for pause := newBackoff(); ; {
+		err := c.withSession(ctx, func(s *coordinator.Session) error { return c.writeOwnerLimits(ctx, s, name, l) })
+		if err == nil {
+			break
+		}
+		again := slices.ContainsFunc([]error{coordinator.ErrUnknownOutcome, coordinator.ErrBadVersion, coordinator.ErrNodeExists, coordinator.ErrNoNode},
+			func(e error) bool { return errors.Is(err, e) })
+		if !again || pause.Wait(ctx) != nil {
+			return fmt.Errorf("submit: set the limits of owner %s: %w", name, err)
+		}
+	}
+	if l.MaxWaiting != nil {
+		c.awaitWaitingLimit(ctx, backlog.Scope{Kind: backlog.KindOwner, Name: name}, backlog.Usage{Tasks: int64(*l.MaxWaiting)})
+	}
+	return nil
+}
+
+// writeOwnerLimits makes one attempt for SetOwnerLimits. It is idempotent.
+func (c *Client) writeOwnerLimits(ctx context.Context, s *coordinator.Session, name string, l owners.Limits) error {
+	path := owners.Path + "/" + name
+	if l == (owners.Limits{}) {
+		if err := s.Delete(ctx, path, coordinator.AnyVersion); !errors.Is(err, coordinator.ErrNoNode) {
+			return err
+		}
+		return nil
+	}
+	if _, err := c.checkMasterSupports(ctx, s, []string{owners.Capability}); err != nil {
+		return err
+	}
+	old, stat, err := s.Get(ctx, path)
+	if err == nil {
+		_, err = s.Set(ctx, path, l.Update(old), stat.Version)
+		return err
+	}
+	if !errors.Is(err, coordinator.ErrNoNode) {
+		return err
+	}
+	parent, exists, err := s.Exists(ctx, owners.Path)
+	if err == nil && !exists {
+		_, err = s.Create(ctx, owners.Path, nil, coordinator.Persistent)
+	}
+	if err != nil || parent.NumChildren >= owners.MaxSettings {
+		return cmp.Or(err, fmt.Errorf("the maximum of %d owners with limits has been reached: use a default limit", owners.MaxSettings))
+	}
+	_, err = s.Create(ctx, path, l.Update(nil), coordinator.Persistent)
+	return err
+}

@@ -1,0 +1,31 @@
+package submit
+
+import (
+	"fmt"
+	"strings"
+)
+
+// ownerLimitReasons returns the pending reason for an owner who has reached their limit on running tasks.
+func (o *Outlook) ownerLimitReasons() []Reason {
+	if o.place.OwnerLimit == 0 {
+		return nil
+	}
+	text := fmt.Sprintf("owner %s has reached their limit on running tasks: %d of %d", o.Task.Spec.Owner, o.place.OwnerAssigned, o.place.OwnerLimit)
+	return []Reason{{Obstacle: OwnerLimited, Text: text}}
+}
+
+// fairShareReasons names the owners who get a free slot before the task's owner does.
+func (o *Outlook) fairShareReasons() []Reason {
+	var names []string
+	for _, name := range o.place.OwnersAhead {
+		if name == "" {
+			name = "tasks without an owner"
+		}
+		names = append(names, name)
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	text := "fair share: free slots go first to owners with less recent usage: " + strings.Join(names, ", ")
+	return []Reason{{Obstacle: FairShare, Text: text}}
+}
