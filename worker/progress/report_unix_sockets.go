@@ -228,6 +228,9 @@ func (s *Socket) read(fd uintptr) (some bool) {
 		some = true
 		p, err := task.ParseProgress(string(s.line[:n]))
 		if err != nil {
+			if s.attempt != nil && s.attempt.Filter != nil { // the error quotes the report
+				err = errors.New(s.attempt.Filter(string(s.line[:n])))
+			}
 			s.pool.log.Debug().Err(err).Msg("ignoring a malformed progress report")
 			continue
 		}

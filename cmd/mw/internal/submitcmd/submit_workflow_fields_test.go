@@ -46,7 +46,7 @@ func TestFlagsRoundTripThroughWorkflowFile(t *testing.T) {
 	covered := []string{"name", "here", "stdin"}
 	for _, line := range [][]string{
 		{
-			"--name", "all of it", "--env", "HERE", "--env", "NO=no", "--dir", "/tmp", "--queue", "night", "--priority", "-3", "--hold", "--key", "k", "--key-for", "2h",
+			"--name", "all of it", "--env", "HERE", "--env", "NO=no", "--secret", "KEY", "--secret", "DB=db-password", "--dir", "/tmp", "--queue", "night", "--priority", "-3", "--hold", "--key", "k", "--key-for", "2h",
 			"--after", "1", "--after", "name=a,b", "--after-any", "3", "--after-failed", "key=x", "--cpus", "2", "--mem", "8G", "--gpus", "1", "--need", "license", "--on", "arch=arm64",
 			"--at", "2999-01-01", "--timeout", "90m", "--expire", "3d", "--retries", "2", "--backoff", "1s..5m", "--retry-on", "1,130-140", "--fail-on", "3", "--grace", "5s",
 			"--shell", "bash", "--export", "NONE", "--on-failure", "mail", "--on-success", "true", "--array", "1-9:2%3", "--max-fails", "4", "echo {} 'a b'",
