@@ -84,10 +84,10 @@ func (f Finished) Known() (spec Spec, whole bool) {
 // shortenSpec reduces the spec to the fields that listings need, if the spec is larger than the
 // limit in bytes or is not valid UTF-8.
 func (f *Finished) shortenSpec(limit int) {
-	data := []byte(f.Spec)
-	if len(data) <= limit && utf8.Valid(data) {
+	if len(f.Spec) <= limit && utf8.ValidString(string(f.Spec)) {
 		return
 	}
+	data := []byte(f.Spec)
 	if f.SpecBytes == 0 {
 		f.SpecBytes = len(data)
 	}

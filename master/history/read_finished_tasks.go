@@ -154,10 +154,11 @@ func (h *History) keyOps(ctx context.Context, tasks []finished) ([][]coordinator
 	ops := make([][]coordinator.Op, len(tasks))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(concurrentReads)
-	for i, t := range tasks {
-		if !task.HasKeyNode(t.key.Key) {
+	for i := range tasks {
+		if !task.HasKeyNode(tasks[i].key.Key) {
 			continue
 		}
+		t := tasks[i]
 		g.Go(func() (err error) {
 			if h.archives(t) {
 				ops[i], err = keys.Leaving(ctx, h.s, t.key)
