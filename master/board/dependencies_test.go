@@ -280,7 +280,7 @@ func TestLargeDependencyGraphs(t *testing.T) {
 				for _, q := range b.Questions() {
 					asked++
 					a := Answer{}
-					if q.Unit.Task == 1 && b.classes.all[unread].pending == 1 { // all dependents have been read by now
+					if q.Unit.Task == 1 && b.classes.all[unread].pending <= 1 { // all dependents have been read by now
 						a = Answer{Ended: true, Status: task.StatusFailed, Since: now}
 					} else if q.Unit.Task > 1 {
 						a.Spec.After = after("", tt.before(q.Unit.Task))
