@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/mwqueue/mw/internal/caller"
+	"github.com/mwqueue/mw/internal/seal"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -33,5 +35,35 @@ func TestDistantRetryIsFound(t *testing.T) {
 	page, err := c.Tasks(t.Context(), submit.Query{Before: "task-0000000001"})
 	if err != nil || len(page.Tasks) != 1 || page.Tasks[0].RetriedAs != retry.ID() {
 		t.Errorf("the last page is %+v, %v, want one task that was retried as %s", page.Tasks, err, retry.ID())
+	}
+}
+
+// A partial retry has no RetryOf, but its seal must cover its updated dependencies too.
+func TestPartialRetryKeepsVerifiedOwner(t *testing.T) {
+	addr := server(t)
+	s, c := connect(t, addr), open(t, addr)
+	ctx := caller.With(t.Context(), caller.Identity{Name: "alice", Verified: true})
+	specOf := func(h *submit.Handle, err error) task.Spec {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		stored, _, err := c.Task(ctx, h.ID())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return stored.Spec
+	}
+	specOf(c.Submit(ctx, task.Spec{Shell: "true"}))
+	original := specOf(c.Submit(ctx, task.Spec{Shell: "true", Array: &task.Array{Count: 2}, After: []task.After{{Task: "task-0000000000"}}}))
+	spec := original.Again("task-0000000001")
+	spec.RetryOf, spec.After = "", []task.After{{Task: "task-0000000000", If: task.IfAny}}
+	retry := specOf(c.Resubmit(ctx, original, spec, submit.Elements{}))
+	key, err := new(seal.KeyCache).Get(ctx, s)
+	if err == nil {
+		err = key.Verify(retry)
+	}
+	if err != nil {
+		t.Error(err)
 	}
 }

@@ -183,7 +183,7 @@ func specFields(s task.Spec) [][2]string {
 		add("after", a.Task.Short())
 	}
 	add("schedule", s.Schedule)
-	add("retry of", s.RetryOf.Short())
+	add("retry of", cmp.Or(s.RetryOf, s.RetryRoot).Short())
 	add("hook of", s.HookOf.Short())
 	return all
 }

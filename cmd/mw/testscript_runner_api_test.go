@@ -45,9 +45,10 @@ func TestLongScriptOverAPI(t *testing.T) {
 		return holds || name == "api", err
 	}
 	p.Setup = func(env *testscript.Env) error {
+		err := setUp(env)
 		env.Setenv(apiVariable, "1")
 		env.Setenv("MW_USER", "tester")
-		return setUp(env)
+		return err
 	}
 	testscript.Run(t, p)
 }
