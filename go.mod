@@ -27,6 +27,8 @@ require (
 
 require github.com/netresearch/go-cron v0.19.0
 
+require github.com/getkin/kin-openapi v0.154.0 // indirect
+
 require (
 	github.com/gdamore/encoding v1.0.1 // indirect
 	github.com/gdamore/tcell/v2 v2.13.10

@@ -42,10 +42,11 @@ type File struct {
 	// Expires is the certificate's expiry time, or zero if there is no certificate.
 	Expires time.Time
 
-	path  string
-	key   crypto.Signer
-	certs []*x509.Certificate // the machine's certificate, then any intermediates
-	roots []*x509.Certificate // trusted CA certificates
+	path    string
+	key     crypto.Signer
+	certs   []*x509.Certificate // the machine's certificate, then any intermediates
+	roots   []*x509.Certificate // trusted CA certificates
+	apiCert *x509.Certificate   // see apiBlockType; may be nil
 }
 
 // maxFileSize is far larger than any valid access file.
@@ -141,6 +142,7 @@ func (f *File) loadKeys(d document) (err error) {
 		}
 	}
 	f.certs = chain
+	f.loadAPICertificate(d)
 	switch want := subjectPrefix + f.Role.String(); {
 	case !matchesKey(own, f.key):
 		return errors.New("has a private key that does not match its certificate: " + recopyHint)

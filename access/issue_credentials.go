@@ -102,7 +102,7 @@ func (a *Authority) certify(d *document, r Request) error {
 	if err != nil {
 		return err
 	}
-	own, err := a.sign(key, r, time.Now())
+	own, err := a.sign(key, r, time.Now(), false)
 	if err != nil {
 		return err
 	}
@@ -111,6 +111,13 @@ func (a *Authority) certify(d *document, r Request) error {
 		return err
 	}
 	d.blocks = append(d.blocks, &pem.Block{Type: "PRIVATE KEY", Bytes: secret})
+	if r.Role == task.RoleMaster {
+		api, err := a.sign(key, r, time.Now(), true)
+		if err != nil {
+			return err
+		}
+		d.blocks = append(d.blocks, &pem.Block{Type: apiBlockType, Bytes: api.Raw})
+	}
 	d.addCertificates(own, a.crossSigned, a.root, a.oldRoot)
 	return nil
 }
@@ -192,8 +199,8 @@ func newRoot(key crypto.Signer, now time.Time) (*x509.Certificate, error) {
 	return sign(template, template, key.Public(), key)
 }
 
-// sign creates a machine's certificate for key.
-func (a *Authority) sign(key crypto.Signer, r Request, now time.Time) (*x509.Certificate, error) {
+// sign creates a machine's certificate for key, or its certificate for the HTTP API.
+func (a *Authority) sign(key crypto.Signer, r Request, now time.Time, forAPI bool) (*x509.Certificate, error) {
 	template := &x509.Certificate{
 		Subject:   pkix.Name{CommonName: subjectPrefix + r.Role.String()},
 		NotBefore: now.Add(-backdate), NotAfter: r.Until,
@@ -204,7 +211,10 @@ func (a *Authority) sign(key crypto.Signer, r Request, now time.Time) (*x509.Cer
 		template.NotAfter = a.root.NotAfter
 	}
 	names := append([]string{r.Name}, r.Hosts...)
-	if r.Role == task.RoleServer {
+	if forAPI {
+		template.Subject.CommonName, template.ExtKeyUsage = apiCommonName, nil
+	}
+	if r.Role == task.RoleServer || forAPI {
 		template.ExtKeyUsage = append(template.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 		names = append(names, "localhost", "127.0.0.1", "::1") // for local clients that verify host names
 	}

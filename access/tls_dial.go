@@ -68,6 +68,9 @@ func (f *File) checkServer(presented []*x509.Certificate) error {
 		options.Intermediates.AddCert(c)
 	}
 	_, err := presented[0].Verify(options)
+	if err == nil && presented[0].Subject.CommonName == apiCommonName {
+		err = errors.New("this is the HTTP API of a master, not a coordination server; use --url")
+	}
 	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		return fmt.Errorf("%w: %w", ErrStranger, err)
 	}

@@ -16,24 +16,22 @@ import (
 
 // A Problem is an error in the format of RFC 9457.
 type Problem struct {
-	Type   string `json:"type"` // "urn:mw:problem:" followed by the code.
+	Type   string `json:"type" doc:"\"urn:mw:problem:\" followed by the code."`
 	Title  string `json:"title"`
 	Status int    `json:"status"`
-	Detail string `json:"detail"` // A message for people. Its wording may change.
+	Detail string `json:"detail" doc:"A message for people. Its wording may change."`
 
-	Code   string   `json:"code"`             // A stable name for the kind of error, such as "no_task".
-	Causes []string `json:"causes,omitempty"` // More general codes that also apply.
+	Code   string   `json:"code" doc:"A stable name for the kind of error, such as \"no_task\"."`
+	Causes []string `json:"causes,omitempty" doc:"More general codes that also apply."`
 
-	Task     task.ID `json:"task,omitempty"`     // The task that holds the idempotency key, is still running, or is the retry.
-	Of       task.ID `json:"of,omitempty"`       // The task that was already retried.
-	Key      string  `json:"key,omitempty"`      // The idempotency key.
-	Schedule string  `json:"schedule,omitempty"` // The schedule whose task is still running.
+	Task     task.ID `json:"task,omitempty" doc:"The task that holds the idempotency key, is still running, or is the retry."`
+	Of       task.ID `json:"of,omitempty" doc:"The task that was already retried."`
+	Key      string  `json:"key,omitempty" doc:"The idempotency key."`
+	Schedule string  `json:"schedule,omitempty" doc:"The schedule whose task is still running."`
 
-	Full        *submit.FullError `json:"full,omitempty"` // The limit on waiting tasks that was reached.
+	Full        *submit.FullError `json:"full,omitempty" doc:"The limit on waiting tasks that was reached."`
 	Partial     *Partial          `json:"partial,omitempty"`
-	Unreachable *Unreachable      `json:"unreachable,omitempty"`
-
-	// Created holds the tasks that a failed submit created anyway, in the order of the request. The
+	Unreachable *Unreachable      `json:"unreachable,omitempty" doc:"Created holds the tasks that a failed submit created anyway, in the order of the request. The"`
 	// ID of a task that was not created is empty.
 	Created []ops.Ref `json:"created,omitempty"`
 }
@@ -42,7 +40,7 @@ type Problem struct {
 type Partial struct {
 	Stream submit.Stream `json:"stream"`
 	Got    int64         `json:"got"`
-	Total  int64         `json:"total"` // Negative if unknown.
+	Total  int64         `json:"total" doc:"Negative if unknown."`
 	Reason string        `json:"reason"`
 }
 

@@ -143,15 +143,15 @@ type Master struct {
 
 // An EventQuery selects a part of the event stream.
 type EventQuery struct {
-	Since  string `query:"since"`          // An event's ID, or a duration such as 10m. Default: now.
-	Follow *bool  `query:"follow"`         // If false, the stream ends with the event "end" after the past events. Default: true.
-	LastID string `header:"Last-Event-ID"` // The ID of the last event that the client received. It overrides since.
+	Since  string `query:"since" doc:"An event's ID, or a duration such as 10m. Default: now."`
+	Follow *bool  `query:"follow" doc:"If false, the stream ends with the event \"end\" after the past events. Default: true."`
+	LastID string `header:"Last-Event-ID" doc:"The ID of the last event that the client received. It overrides since."`
 }
 
 // An Event is the data of a server-sent event.
 type Event struct {
 	submit.Event
-	Cursor string `json:"cursor"` // The event's ID.
+	Cursor string `json:"cursor" doc:"The event's ID."`
 }
 
 // These server-sent events end a stream. The data of an error is a [Problem].
@@ -173,13 +173,13 @@ type Drained struct {
 // Queues lists the queues.
 type Queues struct {
 	Queues  []ops.QueueInfo `json:"queues"`
-	Counted bool            `json:"counted"` // False if no master provided the task counts.
+	Counted bool            `json:"counted" doc:"False if no master provided the task counts."`
 }
 
 // Limits lists the limits.
 type Limits struct {
 	Limits  []ops.Limit `json:"limits"`
-	Counted bool        `json:"counted"` // False if no master provided the usage.
+	Counted bool        `json:"counted" doc:"False if no master provided the usage."`
 }
 
 // Schedules lists the schedules.
@@ -189,12 +189,12 @@ type Schedules struct {
 
 // A ScheduleRequest defines a recurring task. Exactly one of "task" and "spec" is required.
 type ScheduleRequest struct {
-	Cron    string       `json:"cron"`              // A cron expression, or a text such as @every 10m.
-	Zone    string       `json:"zone,omitempty"`    // An IANA time zone. Default: UTC.
-	Overlap string       `json:"overlap,omitempty"` // What happens while the previous task is unfinished: skip, queue or replace.
-	Missed  string       `json:"missed,omitempty"`  // What happens to overdue runs: run_once or skip.
+	Cron    string       `json:"cron" doc:"A cron expression, or a text such as @every 10m."`
+	Zone    string       `json:"zone,omitempty" doc:"An IANA time zone. Default: UTC."`
+	Overlap string       `json:"overlap,omitempty" doc:"What happens while the previous task is unfinished: skip, queue or replace."`
+	Missed  string       `json:"missed,omitempty" doc:"What happens to overdue runs: run_once or skip."`
 	Task    *TaskRequest `json:"task,omitempty"`
-	Spec    *task.Spec   `json:"spec,omitempty"` // The task in its stored form.
+	Spec    *task.Spec   `json:"spec,omitempty" doc:"The task in its stored form."`
 }
 
 // Replaced holds the previous schedule, if there was a different one.
@@ -204,7 +204,7 @@ type Replaced struct {
 
 // A Pause sets how long a schedule is paused.
 type Pause struct {
-	For Duration `json:"for,omitempty"` // Default: until the schedule is resumed.
+	For Duration `json:"for,omitempty" doc:"Default: until the schedule is resumed."`
 }
 
 // Tokens lists the tokens.

@@ -40,27 +40,27 @@ var (
 // An AttemptQuery names one attempt of a task.
 type AttemptQuery struct {
 	RefQuery
-	Attempt int `query:"attempt"` // The attempt's number. Default: the latest attempt.
+	Attempt int `query:"attempt" doc:"The attempt's number. Default: the latest attempt."`
 }
 
 // An OutputQuery selects a task's output.
 type OutputQuery struct {
 	AttemptQuery
-	Stream submit.Stream `query:"stream"` // Either stdout or stderr. Default: stdout, or both for a followed log.
-	Follow bool          `query:"follow"` // Send the output of every attempt as it is produced, until the task has finished.
+	Stream submit.Stream `query:"stream" doc:"Either stdout or stderr. Default: stdout, or both for a followed log."`
+	Follow bool          `query:"follow" doc:"Send the output of every attempt as it is produced, until the task has finished."`
 }
 
 // An OutputRequest selects bytes of a task's output.
 type OutputRequest struct {
 	OutputQuery
-	Element *int   `query:"element"` // The number of an array's element.
-	Range   string `header:"Range"`  // One range of bytes, such as bytes=100- or bytes=-500.
+	Element *int   `query:"element" doc:"The number of an array's element."`
+	Range   string `header:"Range" doc:"One range of bytes, such as bytes=100- or bytes=-500."`
 }
 
 // A LogQuery selects the frames of a task's output.
 type LogQuery struct {
 	OutputQuery
-	Current bool `query:"current"` // Read the output that the running attempt has produced so far.
+	Current bool `query:"current" doc:"Read the output that the running attempt has produced so far."`
 }
 
 // A LogEntry is a piece of output, the start of an attempt, or a warning.
@@ -68,34 +68,34 @@ type LogEntry struct {
 	Stream submit.Stream `json:"stream,omitempty"`
 	Data   []byte        `json:"data,omitempty"`
 
-	Attempt int    `json:"attempt,omitempty"` // The output that follows belongs to this attempt.
+	Attempt int    `json:"attempt,omitempty" doc:"The output that follows belongs to this attempt."`
 	Worker  string `json:"worker,omitempty"`
 
-	Unreachable *Unreachable `json:"unreachable,omitempty"` // The worker does not respond, so its output is delayed.
+	Unreachable *Unreachable `json:"unreachable,omitempty" doc:"The worker does not respond, so its output is delayed."`
 }
 
 // A LogEnd ends a log.
 type LogEnd struct {
-	Started bool     `json:"started"`           // False if the task has not started.
-	Outcome *Outcome `json:"outcome,omitempty"` // Set for a followed log.
-	Lost    *Problem `json:"lost,omitempty"`    // Set if a followed task has finished, but a part of its output is missing.
+	Started bool     `json:"started" doc:"False if the task has not started."`
+	Outcome *Outcome `json:"outcome,omitempty" doc:"Set for a followed log."`
+	Lost    *Problem `json:"lost,omitempty" doc:"Set if a followed task has finished, but a part of its output is missing."`
 }
 
 // A FileQuery names one file of an attempt.
 type FileQuery struct {
 	AttemptQuery
-	Path  string `path:"path"`    // The file's path in the scratch directory. It may contain slashes.
-	Range string `header:"Range"` // One range of bytes, such as bytes=100-.
+	Path  string `path:"path" doc:"The file's path in the scratch directory. It may contain slashes."`
+	Range string `header:"Range" doc:"One range of bytes, such as bytes=100-."`
 }
 
 // A File is an entry of a task's scratch directory.
 type File struct {
 	Path     task.Tail `json:"path"`
-	Type     string    `json:"type"` // One of file, directory and link.
+	Type     string    `json:"type" doc:"One of file, directory and link."`
 	Size     int64     `json:"size"`
-	Mode     uint32    `json:"mode"` // The permission bits.
+	Mode     uint32    `json:"mode" doc:"The permission bits."`
 	Modified time.Time `json:"modified"`
-	Link     task.Tail `json:"link,omitempty"` // The target of a symbolic link.
+	Link     task.Tail `json:"link,omitempty" doc:"The target of a symbolic link."`
 }
 
 // NewFile converts a file to its JSON form.

@@ -47,21 +47,19 @@ var (
 
 // A Submission is a request that creates tasks.
 type Submission[T any] struct {
-	// Key makes the request safe to repeat, on any master. It becomes the idempotency key of a single
-	// task, and the prefix of the keys of several tasks. A task's own key overrides it.
-	Key  string `header:"Idempotency-Key"`
+	Key  string `header:"Idempotency-Key" doc:"Makes the request safe to repeat, on any master. It becomes the key of a single task, or the prefix of the keys of several tasks. A task's own key overrides it."`
 	Body T
 }
 
 // Submitted identifies the tasks of a submission.
 type Submitted struct {
-	ID    task.ID   `json:"id,omitempty"` // The task's ID, if the request had exactly one task.
-	Tasks []ops.Ref `json:"tasks"`        // All tasks, in the order of the request.
+	ID    task.ID   `json:"id,omitempty" doc:"The task's ID, if the request had exactly one task."`
+	Tasks []ops.Ref `json:"tasks" doc:"All tasks, in the order of the request."`
 }
 
 // A Workflow is a set of named tasks. Their dependency fields can contain those names.
 type Workflow struct {
-	Key   string                 `json:"key,omitempty"` // The workflow's idempotency key. It overrides the header.
+	Key   string                 `json:"key,omitempty" doc:"The workflow's idempotency key. It overrides the header."`
 	Tasks map[string]TaskRequest `json:"tasks"`
 }
 
@@ -78,8 +76,8 @@ type Specs struct {
 // An ArraySpec is a task in its stored form, with the elements that it has if it is a job array.
 type ArraySpec struct {
 	Spec   task.Spec `json:"spec"`
-	Values [][]byte  `json:"values,omitempty"` // The compressed blocks of element values.
-	Chosen Positions `json:"chosen,omitempty"` // The elements to run. Default: all.
+	Values [][]byte  `json:"values,omitempty" doc:"The compressed blocks of element values."`
+	Chosen Positions `json:"chosen,omitempty" doc:"The elements to run. Default: all."`
 }
 
 // NewArraySpec converts a task to its JSON form.
@@ -98,7 +96,7 @@ func (a ArraySpec) Elements() (submit.Elements, error) {
 
 // A Group is a workflow in its stored form.
 type Group struct {
-	Key     string   `json:"key,omitempty"` // The workflow's idempotency key. It overrides the header.
+	Key     string   `json:"key,omitempty" doc:"The workflow's idempotency key. It overrides the header."`
 	Members []Member `json:"members"`
 }
 
@@ -134,7 +132,7 @@ type Member struct {
 
 // A MemberAfter is a dependency on another member of the group.
 type MemberAfter struct {
-	Member int         `json:"member"` // An index into the group's members.
+	Member int         `json:"member" doc:"An index into the group's members."`
 	If     task.Ending `json:"if,omitempty"`
 }
 

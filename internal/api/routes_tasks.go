@@ -103,7 +103,7 @@ var (
 
 // A TaskPath names one task.
 type TaskPath struct {
-	ID task.ID `path:"id"` // Either 42 or task-0000000042.
+	ID task.ID `path:"id" doc:"Either 42 or task-0000000042."`
 }
 
 // TaskID returns the task whose owner the server checks.
@@ -112,7 +112,7 @@ func (p TaskPath) TaskID() task.ID { return p.ID }
 // A RefQuery names a task that the client has seen before.
 type RefQuery struct {
 	TaskPath
-	Stamp string `query:"stamp"` // The stamp that the submit returned. If the ID belongs to another task after a restore, the status is 410.
+	Stamp string `query:"stamp" doc:"The stamp that the submit returned. If the ID belongs to another task after a restore, the status is 410."`
 }
 
 // NewRefQuery converts a reference to its HTTP form.
@@ -127,9 +127,9 @@ const MaxWait = time.Hour
 // A TaskQuery selects what [GetTask] reads.
 type TaskQuery struct {
 	RefQuery
-	Wait    time.Duration `query:"wait"`    // Block until the task has finished, for at most this long (up to 1h). Check the state afterwards.
-	Retries bool          `query:"retries"` // Also look for a retry of the task.
-	Pending bool          `query:"pending"` // Also find out why the task is waiting.
+	Wait    time.Duration `query:"wait" doc:"Block until the task has finished, for at most this long (up to 1h). Check the state afterwards."`
+	Retries bool          `query:"retries" doc:"Also look for a retry of the task."`
+	Pending bool          `query:"pending" doc:"Also find out why the task is waiting."`
 }
 
 // WaitTime returns the time by which the server extends its timeout.
@@ -140,14 +140,14 @@ var states = strings.Fields("waiting held assigned running cancelling done faile
 
 // A ListQuery filters a list of tasks.
 type ListQuery struct {
-	States   []string `query:"state"` // States such as waiting, running, done or failed.
+	States   []string `query:"state" doc:"States such as waiting, running, done or failed."`
 	Name     string   `query:"name"`
 	Queue    string   `query:"queue"`
 	Owner    string   `query:"owner"`
-	Limit    int      `query:"limit"`    // The size of a page, up to 10,000. Default: 50.
-	Cursor   task.ID  `query:"cursor"`   // The "next" field of the previous page.
-	Requests bool     `query:"requests"` // Include control requests, such as a request to cancel a task.
-	Brief    bool     `query:"brief"`    // Omit each task's last attempt from a stream.
+	Limit    int      `query:"limit" doc:"The size of a page, up to 10,000. Default: 50."`
+	Cursor   task.ID  `query:"cursor" doc:"The \"next\" field of the previous page."`
+	Requests bool     `query:"requests" doc:"Include control requests, such as a request to cancel a task."`
+	Brief    bool     `query:"brief" doc:"Omit each task's last attempt from a stream."`
 }
 
 // NewListQuery converts a query to its HTTP form.
@@ -188,10 +188,10 @@ type Outcome struct {
 	ID       task.ID      `json:"id"`
 	State    task.Status  `json:"state"`
 	Ended    time.Time    `json:"ended"`
-	Attempts int          `json:"attempts"`          // The number of the last attempt, or 0.
-	Last     task.Attempt `json:"last,omitzero"`     // The last attempt.
-	ExitCode int          `json:"exit_code"`         // The exit code of "mw submit" for this outcome.
-	Message  string       `json:"message,omitempty"` // Why the task did not succeed, unless its command exited by itself.
+	Attempts int          `json:"attempts" doc:"The number of the last attempt, or 0."`
+	Last     task.Attempt `json:"last,omitzero" doc:"The last attempt."`
+	ExitCode int          `json:"exit_code" doc:"The exit code of \"mw submit\" for this outcome."`
+	Message  string       `json:"message,omitempty" doc:"Why the task did not succeed, unless its command exited by itself."`
 }
 
 // NewOutcome converts a result to its JSON form.
@@ -207,15 +207,15 @@ func (o Outcome) Result() submit.Result {
 // A WaitRequest names the tasks to wait for.
 type WaitRequest struct {
 	IDs  IDs       `json:"ids,omitempty"`
-	Refs []ops.Ref `json:"refs,omitempty"` // Tasks as a submit returned them. They follow the tasks in "ids".
-	Wait *Duration `json:"wait,omitempty"` // The longest time to wait. Default: no limit.
+	Refs []ops.Ref `json:"refs,omitempty" doc:"Tasks as a submit returned them. They follow the tasks in \"ids\"."`
+	Wait *Duration `json:"wait,omitempty" doc:"The longest time to wait. Default: no limit."`
 }
 
 // Waited reports that a task has finished, or that the server cannot wait for it.
 type Waited struct {
-	Index   int      `json:"index"` // The task's position in the request.
+	Index   int      `json:"index" doc:"The task's position in the request."`
 	ID      task.ID  `json:"id"`
-	Stamp   string   `json:"stamp,omitempty"` // Sent first for an unfinished task that is in "refs" without a stamp.
+	Stamp   string   `json:"stamp,omitempty" doc:"Sent first for an unfinished task that is in \"refs\" without a stamp."`
 	Outcome *Outcome `json:"outcome,omitempty"`
 	Error   *Problem `json:"error,omitempty"`
 }
@@ -227,24 +227,22 @@ type Unfinished struct {
 
 // Targets names the tasks of a bulk operation.
 type Targets struct {
-	IDs IDs `json:"ids"`
-
-	// Matched is true if the IDs come from a list, newest first. Tasks in the wrong state and tasks
+	IDs IDs `json:"ids" doc:"Matched is true if the IDs come from a list, newest first. Tasks in the wrong state and tasks"`
 	// of other owners are then skipped without a report.
 	Matched bool `json:"matched,omitempty"`
 }
 
 // A ControlRequest applies one action to several tasks.
 type ControlRequest struct {
-	Action ops.Action `json:"action"` // One of cancel, hold, release and remove.
+	Action ops.Action `json:"action" doc:"One of cancel, hold, release and remove."`
 	Targets
-	Wait Duration `json:"wait,omitempty"` // The longest time to wait for the active master. Default: no limit.
+	Wait Duration `json:"wait,omitempty" doc:"The longest time to wait for the active master. Default: no limit."`
 }
 
 // A TaskReport is the result of a bulk operation for one task.
 type TaskReport struct {
 	ID    task.ID  `json:"id"`
-	Retry *ops.Ref `json:"retry,omitempty"` // The new task.
+	Retry *ops.Ref `json:"retry,omitempty" doc:"The new task."`
 	Error *Problem `json:"error,omitempty"`
 }
 

@@ -11,6 +11,7 @@ import (
 	"reflect"
 	"runtime/debug"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
@@ -22,15 +23,6 @@ import (
 
 // callTimeout limits a request that is not a stream, apart from the wait that it asks for.
 const callTimeout = time.Minute
-
-// An operation is a registered route with its Go types. The OpenAPI document and the test of the
-// roles are generated from the operations.
-type operation struct {
-	api.Route
-	Request  reflect.Type
-	Response reflect.Type // nil for a download; for a stream, the type of its final value
-	Item     reflect.Type // the type of a stream's items; otherwise nil
-}
 
 // A call is one authenticated request.
 type call struct {
@@ -45,7 +37,7 @@ type call struct {
 
 // handle registers a route that responds with one JSON document.
 func handle[In, Out any](s *Server, route api.Call[In, Out], serve func(*call, context.Context, In) (Out, error)) {
-	op := operation{Route: api.Route(route), Response: reflect.TypeFor[Out]()}
+	op := api.Operation{Route: api.Route(route), Response: reflect.TypeFor[Out]()}
 	register(s, op, func(ctx context.Context, c *call, in In) error {
 		timeout := callTimeout
 		if waiter, ok := any(in).(interface{ WaitTime() time.Duration }); ok {
@@ -68,7 +60,7 @@ func handle[In, Out any](s *Server, route api.Call[In, Out], serve func(*call, c
 // handleStream registers a route that responds with a stream of frames. The send function is safe
 // for concurrent use.
 func handleStream[In, Item, End any](s *Server, route api.Stream[In, Item, End], serve func(c *call, ctx context.Context, in In, send func(Item) error) (End, error)) {
-	op := operation{Route: api.Route(route), Response: reflect.TypeFor[End](), Item: reflect.TypeFor[Item]()}
+	op := api.Operation{Route: api.Route(route), Response: reflect.TypeFor[End](), Item: reflect.TypeFor[Item]()}
 	register(s, op, func(ctx context.Context, c *call, in In) error {
 		out := newLiveWriter(c.w, api.MediaStream, "\n")
 		defer out.close()
@@ -88,7 +80,7 @@ func handleStream[In, Item, End any](s *Server, route api.Stream[In, Item, End],
 // handleDownload registers a route that responds with bytes. After an error in the middle of the
 // response, it aborts the connection, so that the client cannot mistake a part for the whole.
 func handleDownload[In any](s *Server, route api.Download[In], serve func(*call, context.Context, In, *liveWriter) error) {
-	register(s, operation{Route: api.Route(route)}, func(ctx context.Context, c *call, in In) error {
+	register(s, api.Operation{Route: api.Route(route)}, func(ctx context.Context, c *call, in In) error {
 		out := newLiveWriter(c.w, route.Media, "")
 		defer out.close()
 		err := serve(c, ctx, in, out)
@@ -104,7 +96,7 @@ func handleDownload[In any](s *Server, route api.Download[In], serve func(*call,
 
 // register adds an operation to the router. All checks that routes share happen here, in order:
 // the token, the role, the parameters, the owner and the body.
-func register[In any](s *Server, op operation, serve func(context.Context, *call, In) error) {
+func register[In any](s *Server, op api.Operation, serve func(context.Context, *call, In) error) {
 	op.Request = reflect.TypeFor[In]()
 	s.operations = append(s.operations, op)
 	s.mux.HandleFunc(op.Method+" "+op.Path, func(w http.ResponseWriter, r *http.Request) {
@@ -207,6 +199,16 @@ func (s *Server) recoverPanic(w http.ResponseWriter, r *http.Request) {
 		writeProblem(w, api.NewProblem(api.ErrInternal))
 		_ = http.NewResponseController(w).Flush()
 		panic(http.ErrAbortHandler) // A part of a successful response may have been sent already.
+	}
+}
+
+// serveOpenAPI serves the API's description, which it builds on first use.
+func (s *Server) serveOpenAPI() http.HandlerFunc {
+	document := sync.OnceValues(func() ([]byte, error) { return api.OpenAPI(s.operations, s.cfg.Version) })
+	return func(w http.ResponseWriter, _ *http.Request) {
+		text, _ := document() // The document is usable despite an error, and a test checks for errors.
+		w.Header().Set("Content-Type", api.MediaJSON)
+		_, _ = w.Write(text)
 	}
 }
 

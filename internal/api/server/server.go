@@ -64,7 +64,7 @@ type Server struct {
 	verifier *auth.Verifier
 
 	mux        *http.ServeMux
-	operations []operation
+	operations []api.Operation // the source of the OpenAPI document and of the test of the roles
 
 	bodies      *semaphore.Weighted // see bodyBudget
 	active      atomic.Int64        // requests in progress
@@ -89,6 +89,7 @@ func New(cfg Config) (*Server, error) {
 		bodies:   semaphore.NewWeighted(bodyBudget),
 	}
 	s.mux.HandleFunc("/", s.notFound)
+	s.mux.HandleFunc("GET "+api.OpenAPIPath, s.serveOpenAPI())
 	s.routeSubmit()
 	s.routeTasks()
 	s.routeControl()

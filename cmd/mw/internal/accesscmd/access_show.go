@@ -16,10 +16,13 @@ import (
 
 func accessShowCommand() *cli.Command {
 	return &cli.Command{
-		Name: "show", Usage: "show an access file's role, servers and expiry", UsageText: "mw access show [FILE]",
+		Name: "show", Usage: "show an access file's role, servers and expiry", UsageText: "mw access show [--ca] [FILE]",
 		Description: "Without FILE, shows this machine's access file. Secrets are never printed.\n\nExample:\n   mw access show w1.access",
-		Flags:       []cli.Flag{cmdline.AccessFlag(), cmdline.OutputFlag()},
-		Action:      showAccess,
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "ca", Usage: "print the authority's certificate, with which clients verify the HTTP API"},
+			cmdline.AccessFlag(), cmdline.OutputFlag(),
+		},
+		Action: showAccess,
 	}
 }
 
@@ -51,6 +54,13 @@ func showAccess(c *cli.Context) error {
 	}
 	if file == nil {
 		return &cmdline.Failure{Err: errors.New("this machine has no access file"), Code: cmdline.ExitFailed, Hint: `a single-machine queue does not need one; for a cluster, see "mw access --help"`}
+	}
+	if c.Bool("ca") {
+		if file.Identity != access.X509 {
+			return cmdline.Usagef(c, "%s uses passwords and has no certificates", path)
+		}
+		_, err := c.App.Writer.Write(file.CACertificates())
+		return err
 	}
 	shown := accessJSON{path, file.Role.String(), file.Name, file.Servers, file.Identity, file.Expires}
 	switch cmdline.Global(c, "output") {

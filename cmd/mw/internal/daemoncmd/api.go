@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
@@ -36,7 +37,7 @@ func apiListenFlag() cli.Flag {
 func apiFlags() []cli.Flag {
 	return []cli.Flag{
 		apiListenFlag(),
-		&cli.StringFlag{Name: "api-cert", Usage: "serve the API over HTTPS with the certificate in this PEM `FILE`; reloaded when it changes"},
+		&cli.StringFlag{Name: "api-cert", Usage: "serve the API over HTTPS with the certificate in this PEM `FILE`; reloaded when it changes", DefaultText: "the access file's certificate, except on loopback"},
 		&cli.StringFlag{Name: "api-key", Usage: "PEM `FILE` with the private key for --api-cert", DefaultText: "the certificate's file"},
 	}
 }
@@ -106,10 +107,22 @@ func apiTLS(c *cli.Context, host string, log zerolog.Logger) (*tls.Config, error
 		return nil, cmdline.Usagef(c, "--api-key requires --api-cert")
 	case daemon.IsLoopback(host):
 		return nil, nil
-	case !c.Bool("insecure"):
+	}
+	hint := "give a certificate with --api-cert, or add --insecure on a trusted network"
+	if _, file, _ := connect.AccessFile(c); file != nil && file.Identity == access.X509 {
+		if _, ok := file.APICertificate(); ok {
+			current := file.Follow()
+			return &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+				cert, _ := current.File().APICertificate()
+				return &cert, nil
+			}}, nil
+		}
+		hint = `the access file has no certificate for the API; create a new file with "mw access issue", or ` + hint
+	}
+	if !c.Bool("insecure") {
 		return nil, &cmdline.Failure{
 			Err:  fmt.Errorf("--api-listen %s is reachable from other machines without TLS, which would expose tokens", c.String("api-listen")),
-			Code: cmdline.ExitUsage, Hint: "give a certificate with --api-cert, or add --insecure on a trusted network",
+			Code: cmdline.ExitUsage, Hint: hint,
 		}
 	}
 	console.Notef("WARNING: the API on %s is reachable from other machines without TLS, which exposes tokens", c.String("api-listen"))

@@ -1,0 +1,53 @@
+package access
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"slices"
+)
+
+// A master's file has a second certificate for the same key, with which it serves the HTTP API. The
+// main certificate cannot be used: if it permitted server authentication too, the members of an
+// ensemble would accept the master as a member. Older versions ignore the second certificate's block.
+const (
+	apiBlockType  = "MW API CERTIFICATE"
+	apiCommonName = "mw-api"
+)
+
+// APICertificate returns the certificate with which a master serves HTTPS. The result is false if
+// the file has none, for example because an older version issued it.
+func (f *File) APICertificate() (tls.Certificate, bool) {
+	if len(f.certs) == 0 {
+		return tls.Certificate{}, false
+	}
+	leaf := f.certs[0]
+	if f.apiCert != nil {
+		leaf = f.apiCert
+	}
+	chain := [][]byte{leaf.Raw}
+	for _, c := range f.certs[1:] {
+		chain = append(chain, c.Raw)
+	}
+	return tls.Certificate{Certificate: chain, PrivateKey: f.key, Leaf: leaf}, slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
+}
+
+// CACertificates returns the authority's certificates in PEM format. They are not secret.
+func (f *File) CACertificates() (text []byte) {
+	for _, root := range f.roots {
+		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.Raw})...)
+	}
+	return text
+}
+
+// loadAPICertificate reads the second certificate, if the file has a valid one.
+func (f *File) loadAPICertificate(d document) {
+	for _, block := range d.blocks {
+		if block.Type != apiBlockType {
+			continue
+		}
+		if c, err := x509.ParseCertificate(block.Bytes); err == nil && matchesKey(c, f.key) {
+			f.apiCert = c
+		}
+	}
+}

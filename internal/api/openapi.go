@@ -1,0 +1,122 @@
+package api
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// OpenAPIPath is the path of the API's description. It is the only route that needs no token.
+const OpenAPIPath = "/v1/openapi.json"
+
+// An Operation is a route with its Go types.
+type Operation struct {
+	Route
+	Request  reflect.Type
+	Response reflect.Type // nil for a download; for a stream, the type of its final value
+	Item     reflect.Type // the type of a stream's items; otherwise nil
+}
+
+const apiDescription = `The HTTP API of mw, a distributed task queue. Every master serves it.
+
+Unknown fields and query parameters are errors. Responses may gain fields in later versions.
+
+A response of the type application/x-ndjson has one JSON object per line, and its schema describes one line.
+The last line has the field "end" or "error"; without that line, the response was cut off. Empty lines keep an idle connection open.`
+
+// OpenAPI returns the OpenAPI 3.1 document for the given operations. If the error is not nil, the
+// document is valid, but allows any value for some types.
+func OpenAPI(operations []Operation, version string) ([]byte, error) {
+	s := &schemas{components: object{}, names: make(map[reflect.Type]string)}
+	paths := make(map[string]object)
+	for _, op := range operations {
+		path := strings.ReplaceAll(op.Path, "...}", "}")
+		if paths[path] == nil {
+			paths[path] = object{}
+		}
+		paths[path][strings.ToLower(op.Method)] = s.operation(op)
+	}
+	problem := object{"description": "An error in the format of RFC 9457.", "content": content(MediaProblem, s.of(reflect.TypeFor[Problem]()))}
+	s.of(reflect.TypeFor[Event]())
+	document, err := json.MarshalIndent(object{
+		"openapi":  "3.1.0",
+		"info":     object{"title": "mw", "version": cmp.Or(version, "unknown"), "description": apiDescription},
+		"servers":  []object{{"url": "..", "description": "The master or proxy that served this document."}},
+		"security": []object{{"token": []string{}}},
+		"paths":    paths,
+		"components": object{
+			"schemas":         s.components,
+			"responses":       object{"Problem": problem},
+			"securitySchemes": object{"token": object{"type": "http", "scheme": "bearer", "description": `A token from "mw token create".`}},
+		},
+	}, "", " ")
+	if err == nil && len(s.undefined) > 0 {
+		err = fmt.Errorf("customSchema lacks these types: %s", strings.Join(slices.Compact(slices.Sorted(slices.Values(s.undefined))), ", "))
+	}
+	return document, err
+}
+
+func content(media string, schema object) object { return object{media: object{"schema": schema}} }
+
+func (s *schemas) operation(op Operation) object {
+	parameters := []object{}
+	for _, p := range Parameters(op.Request) {
+		parameter := object{"name": p.Name, "in": p.In, "required": p.In == "path", "schema": s.of(p.Field.Type)}
+		if p.Field.Type.Kind() == reflect.Int64 { // A duration in a URL is always text.
+			parameter["schema"] = ofType("string")
+		}
+		if doc := p.Field.Tag.Get("doc"); doc != "" {
+			parameter["description"] = doc
+		}
+		parameters = append(parameters, parameter)
+	}
+	o := object{"operationId": op.Name, "summary": op.Summary, "description": op.permissions(), "parameters": parameters, "responses": s.responses(op)}
+	if body, ok := op.Request.FieldByName("Body"); ok {
+		o["requestBody"] = object{"content": content(MediaJSON, s.of(body.Type))}
+	}
+	return o
+}
+
+func (r Route) permissions() string {
+	text := "Any token is accepted."
+	if r.Role != "" {
+		text = "Requires the role " + string(r.Role) + "."
+	}
+	if r.Own || r.OwnSchedule {
+		text += " Only the owner and administrators have access."
+	}
+	return text
+}
+
+func (s *schemas) responses(op Operation) object {
+	status, success := cmp.Or(op.Status, http.StatusOK), object{"description": "Success."}
+	switch {
+	case op.Media == MediaEvents:
+		success["description"] = `Server-sent events. The data of an unnamed event is an Event. The events "end" and "problem" end the stream.`
+		success["content"] = content(op.Media, ofType("string"))
+	case op.Response == nil:
+		success["content"] = object{op.Media: object{}}
+	case op.Item != nil:
+		frame := object{"item": s.of(op.Item), "end": s.of(op.Response), "error": s.of(reflect.TypeFor[Problem]())}
+		success["content"] = content(MediaStream, object{"type": "object", "properties": frame})
+	case op.Response == reflect.TypeFor[None]():
+		status = http.StatusNoContent
+	default:
+		success["content"] = content(MediaJSON, s.of(op.Response))
+	}
+	responses := object{strconv.Itoa(status): success, "default": object{"$ref": "#/components/responses/Problem"}}
+	for _, p := range Parameters(op.Request) {
+		switch p.Name {
+		case "Idempotency-Key":
+			responses["200"] = object{"description": "The tasks already existed.", "content": success["content"]}
+		case "Range":
+			responses["206"] = object{"description": "The requested range.", "content": success["content"]}
+		}
+	}
+	return responses
+}
