@@ -25,9 +25,17 @@ require (
 	pgregory.net/rapid v1.3.0
 )
 
-require github.com/netresearch/go-cron v0.19.0
+require (
+	github.com/netresearch/go-cron v0.19.0
+	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3
+)
 
-require github.com/getkin/kin-openapi v0.154.0 // indirect
+require (
+	github.com/getkin/kin-openapi v0.154.0
+	github.com/go-openapi/jsonpointer v0.22.5 // indirect
+	github.com/go-openapi/swag/jsonname v0.25.5 // indirect
+	go.yaml.in/yaml/v4 v4.0.0 // indirect
+)
 
 require (
 	github.com/gdamore/encoding v1.0.1 // indirect

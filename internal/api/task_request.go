@@ -223,7 +223,7 @@ func packValues(all []json.RawMessage, isCommand bool) (blocks [][]byte, firsts 
 		if err = packed.Add(value); err == nil && isCommand {
 			var names, cells []string
 			names, cells, err = array.Columns(value)
-			if names == nil {
+			if value[0] != '{' { // Only the fields of an object have names.
 				names = make([]string, len(cells))
 			}
 			if i == 0 {

@@ -1,0 +1,163 @@
+package server
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	gocmp "github.com/google/go-cmp/cmp"
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/task"
+)
+
+var update = flag.Bool("update", false, "rewrite testdata/roles.txt")
+
+// canary is in all private data of the tasks in TestRoles.
+const canary = "CANARY"
+
+// A sample is a valid request for a route. In its fields, ID stands for the target's ID.
+type sample struct {
+	target string // a key of the targets in TestRoles; default: "done", or "array" for a path with "elements"
+	name   string // the value of {name}
+	query  string
+	body   string
+	before string // a request that an administrator sends first, as "METHOD PATH BODY"
+}
+
+const putSchedule = `PUT /v1/schedules/alice {"cron":"@every 24h","task":{"run":"true","env":{"A":"` + canary + `"}}}`
+
+// samples holds the requests of the routes that need more than an existing task.
+var samples = map[string]sample{
+	"submitTasks":         {body: `{"run":"true","after":"ID"}`},
+	"submitWorkflow":      {body: `{"tasks":{"a":{"run":"true","after":"ID"},"b":{"run":"true","after":"a"}}}`},
+	"submitSpecs":         {body: `{"specs":[{"shell":"true","after":[{"task":"ID"}]}]}`},
+	"submitArraySpec":     {body: `{"spec":{"shell":"true","array":{"count":1},"after":[{"task":"ID"}]}}`},
+	"submitGroup":         {body: `{"members":[{"name":"a","spec":{"shell":"true","after":[{"task":"ID"}]}}]}`},
+	"resolveDependencies": {body: `{"dependencies":[{"task":"ID"}]}`},
+	"findKey":             {query: "key=" + canary},
+	"lookupTasks":         {body: `{"ids":["ID"]}`},
+	"getPendingReason":    {body: `{"ids":["ID"]}`},
+	"countRunning":        {body: `{"ids":["ID"]}`},
+	"waitTasks":           {body: `{"ids":["ID"]}`},
+	"getProgress":         {target: "running"},
+	"cancelTask":          {target: "new held"},
+	"holdTask":            {target: "new held"},
+	"releaseTask":         {target: "new held"},
+	"requestCancel":       {target: "new held"},
+	"awaitCancel":         {target: "new held", before: "POST /v1/tasks/ID/cancel-requests"},
+	"removeTask":          {target: "new done"},
+	"retryTask":           {target: "new done"},
+	"controlTasks":        {target: "new held", body: `{"action":"hold","ids":["ID"]}`},
+	"retryTasks":          {target: "new done", body: `{"ids":["ID"]}`},
+	"readMergedResults":   {target: "array"},
+	"listEvents":          {query: "since=1h&follow=false"},
+	"drainWorker":         {name: "w1", body: `{}`},
+	"updateQueue":         {name: "other", body: `{"weight":2}`},
+	"setLimit":            {name: "license", body: `{"most":2}`},
+	"removeLimit":         {name: "license", before: `PUT /v1/limits/license {"most":2}`},
+	"putSchedule":         {body: `{"cron":"@every 48h","task":{"run":"true"}}`},
+	"reschedule":          {body: `{"cron":"@every 48h","zone":""}`},
+	"createToken":         {body: `{"name":"carol","role":"user"}`},
+	"revokeToken":         {name: "dave", before: `POST /v1/tokens {"name":"dave","role":"user"}`},
+}
+
+// callers lists the tokens of the table's columns. All targets belong to alice, who also owns the
+// tokens "viewer" and "worker".
+var callers = []string{"", "worker", "viewer", "bob", "alice", "admin"}
+
+// TestRoles sends a valid request to every route with every role, and compares who is refused with
+// testdata/roles.txt. It also checks that every route succeeds for somebody, and that only the owner
+// and administrators ever receive private data.
+func TestRoles(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	private := `"env":{"A":"` + canary + `"},"stdin":"` + canary + `","on-failure":"echo ` + canary + `"`
+	shared := map[string]task.ID{
+		"done":    f.run("alice", `{"run":"echo $A; echo $A >&2; echo $A >$MW_RESULT; echo $A >file","key":"`+canary+`",`+private+`}`),
+		"failed":  f.run("alice", `{"handler":"fail","run":"`+canary+`"}`),
+		"array":   f.run("alice", `{"run":"echo {} | tee $MW_RESULT >&2; false","values":["`+canary+`"]}`),
+		"running": f.submit("alice", `{"run":"echo 0.5 $A > $MW_PROGRESS; exec sleep 600",`+private+`}`),
+	}
+	for f.send("alice", "GET /v1/tasks/"+shared["running"].Short()+"/progress", "").StatusCode != 200 {
+		<-time.After(10 * time.Millisecond) // The test's timeout is the deadline.
+	}
+	target := func(kind string) task.ID {
+		switch kind {
+		case "new held":
+			return f.submit("alice", `{"handler":"echo","hold":true}`)
+		case "new done":
+			return f.run("alice", `{"handler":"echo"}`)
+		}
+		return shared[kind]
+	}
+	rows := []string{"# Who may call each route. The viewer and worker tokens have the same owner as the task.\n# none worker viewer other owner admin"}
+	for _, op := range f.server.operations {
+		rows = append(rows, f.tryRoute(op, target))
+	}
+	slices.SortFunc(rows[1:], func(a, b string) int { return strings.Compare(a[46:], b[46:]) })
+	got := strings.Join(rows, "\n") + "\n"
+	if *update {
+		must(0, os.WriteFile("testdata/roles.txt", []byte(got), 0o644))
+	}
+	sorted := func(text string) []string { return slices.Sorted(strings.Lines(text)) }
+	if diff := gocmp.Diff(sorted(string(must(os.ReadFile("testdata/roles.txt")))), sorted(got)); diff != "" {
+		t.Errorf("the permissions differ from testdata/roles.txt; review the difference, then run the test with -update:\n%s", diff)
+	}
+}
+
+// tryRoute calls a route with every token, and returns the route's row of the table.
+func (f *fixture) tryRoute(op api.Operation, target func(string) task.ID) string {
+	s := samples[op.Name]
+	if s.target == "" && strings.Contains(op.Path, "/elements") {
+		s.target = "array"
+	}
+	id := target(cmp.Or(s.target, "done"))
+	seq, _ := id.Seq()
+	fill := strings.NewReplacer("ID", string(id), "{id}", id.Short(), "{name}", cmp.Or(s.name, "alice"), "{path...}", "file", "{request}", fmt.Sprint(seq+1)).Replace
+	prepare := func(token, request string) {
+		words := append(strings.SplitN(fill(request), " ", 3), "")
+		if r := f.send(token, words[0]+" "+words[1], words[2]); r.StatusCode >= 300 {
+			f.t.Errorf("%s: %s", request, r.text)
+		}
+	}
+	if strings.HasPrefix(op.Path, "/v1/schedules") {
+		prepare("alice", putSchedule)
+	}
+	if s.before != "" {
+		prepare("admin", s.before)
+	}
+	row, succeeded, last := " ", false, ""
+	for _, token := range callers {
+		r := f.send(token, op.Method+" "+fill(op.Path)+"?"+s.query, fill(s.body))
+		cell := "yes"
+		if r.StatusCode == 401 || strings.Contains(r.text, `"code":"forbidden"`) {
+			cell = "-"
+		}
+		row += fmt.Sprintf(" %-6s", cell)
+		succeeded, last = succeeded || cell == "yes" && r.StatusCode < 300, r.text
+		// "Q0FOQVJZ" is the canary in base64. A problem may quote the caller's own request.
+		leaked := strings.Contains(r.text, canary) || strings.Contains(r.text, "Q0FOQVJZ")
+		if leaked && token != "alice" && token != "admin" && !strings.Contains(s.query, canary) {
+			f.t.Errorf("%s reveals private data to %q: %.2000s", op.Name, token, r.text)
+		}
+	}
+	if !succeeded {
+		f.t.Errorf("%s never succeeded; add a valid request to samples. The last response was: %s", op.Name, last)
+	}
+	return fmt.Sprintf("%-46s%s %s", row, op.Path, op.Method)
+}
+
+func TestEverySpecFieldHasARule(t *testing.T) {
+	for f := range reflect.TypeFor[task.Spec]().Fields() {
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		if _, ok := specFields[name]; !ok && f.IsExported() {
+			t.Errorf("specFields lacks %q: decide whether callers may set the field and whether others may read it", name)
+		}
+	}
+}
