@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -77,6 +78,7 @@ func scripts(dir string) testscript.Params {
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"exits":      exits,
 			"free":       free,
+			"envfile":    envFile,
 			"eventually": eventually,
 			"certs":      certsCommand,
 		},
@@ -116,6 +118,16 @@ func free(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(err)
 	ts.Defer(a.Release)
 	ts.Setenv(args[0], a.String())
+}
+
+// envFile implements the script command "envfile VARIABLE FILE". It sets the variable to the file's
+// first line.
+func envFile(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 2 {
+		ts.Fatalf("usage: envfile VARIABLE FILE")
+	}
+	line, _, _ := strings.Cut(ts.ReadFile(args[1]), "\n")
+	ts.Setenv(args[0], line)
 }
 
 // eventually implements the script command "eventually PATTERN COMMAND…". It reruns the command

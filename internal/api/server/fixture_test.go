@@ -29,6 +29,10 @@ func TestMain(m *testing.M) {
 	if len(os.Args) == 2 && os.Args[1] == "guard" {
 		os.Exit(worker.RunGuard(os.Stdin, os.Stdout))
 	}
+	if len(os.Args) == 3 && os.Args[1] == "report" { // Like "mw report".
+		must(io.WriteString(must(net.Dial("unixgram", os.Getenv("MW_REPORT"))), os.Args[2]))
+		return
+	}
 	testenv.Reset()
 	m.Run()
 }

@@ -23,7 +23,8 @@ func TestOpenAPIDocumentIsValid(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	document := must(openapi3.NewLoader().LoadFromData([]byte(f.expect(200, `"3.1.0"`, "", "GET "+api.OpenAPIPath, "").text)))
-	if err := document.Validate(t.Context()); err != nil {
+	_, err := api.OpenAPI(f.server.operations, "")
+	if err = errors.Join(err, document.Validate(t.Context())); err != nil {
 		t.Error(err)
 	}
 }

@@ -82,7 +82,7 @@ func TestRoles(t *testing.T) {
 		"done":    f.run("alice", `{"run":"echo $A; echo $A >&2; echo $A >$MW_RESULT; echo $A >file","key":"`+canary+`",`+private+`}`),
 		"failed":  f.run("alice", `{"handler":"fail","run":"`+canary+`"}`),
 		"array":   f.run("alice", `{"run":"echo {} | tee $MW_RESULT >&2; false","values":["`+canary+`"]}`),
-		"running": f.submit("alice", `{"run":"echo 0.5 $A > $MW_PROGRESS; exec sleep 600",`+private+`}`),
+		"running": f.submit("alice", `{"run":"'`+must(os.Executable())+`' report \"0.5 $A\"; exec sleep 600",`+private+`}`),
 	}
 	for f.send("alice", "GET /v1/tasks/"+shared["running"].Short()+"/progress", "").StatusCode != 200 {
 		<-time.After(10 * time.Millisecond) // The test's timeout is the deadline.
@@ -127,6 +127,7 @@ func (f *fixture) tryRoute(op api.Operation, target func(string) task.ID) string
 		}
 	}
 	if strings.HasPrefix(op.Path, "/v1/schedules") {
+		f.send("admin", "DELETE /v1/schedules/alice", "") // An administrator may have replaced the schedule.
 		prepare("alice", putSchedule)
 	}
 	if s.before != "" {

@@ -34,7 +34,7 @@ Examples:
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "role", Usage: "the machines' `ROLE`: server, master, worker, client or viewer"},
 			&cli.StringFlag{Name: "out", Aliases: []string{"o"}, Usage: "write the files to `DIR`; - writes to stdout", DefaultText: "the current directory"},
-			&cli.StringSliceFlag{Name: "host", Usage: "add a host `NAME` or IP address to the certificate, for clients that verify host names"},
+			&cli.StringSliceFlag{Name: "host", Usage: "add a host `NAME` or IP address to the certificate, for clients that verify host names, such as those of the HTTP API"},
 			&cli.IntFlag{Name: "days", Usage: "make the files valid for `N` days", Value: 3650},
 			authorityFlag(),
 		},
