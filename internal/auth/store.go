@@ -42,6 +42,10 @@ func (st Store) CreateToken(ctx context.Context, t Token) (secret string, err er
 	if err != nil {
 		return "", err
 	}
+	// In a new queue, this sets up access control. Otherwise /tokens could be created without an ACL.
+	if err := s.EnsureTree(ctx); err != nil {
+		return "", fmt.Errorf("create token %s: %w", t.Name, err)
+	}
 	secret = newSecret()
 	t.Owner, t.Created, t.Expires = cmp.Or(t.Owner, t.Name), time.Now().UTC().Truncate(time.Second), t.Expires.UTC()
 	data, err := json.Marshal(record{t, hashOf(secret)})

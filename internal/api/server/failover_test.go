@@ -3,6 +3,7 @@ package server
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/mwqueue/mw/internal/api/client"
 	"github.com/mwqueue/mw/internal/ops"
@@ -120,8 +122,13 @@ func TestClientSurvivesLostResponses(t *testing.T) {
 	for _, err := range c.All(ctx, submit.Query{}) {
 		listed += must(1, err)
 	}
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
 	for e, err := range c.Events(ctx, submit.Cursor{}, true) {
-		if must(e, err).Event == submit.EventEnded {
+		if err != nil {
+			t.Fatalf("only %d of %d tasks have a final event: %v", len(ended), listed, err)
+		}
+		if e.Event == submit.EventEnded {
 			if ended[e.Task]++; ended[e.Task] > 1 {
 				t.Errorf("%s ended twice", e.Task)
 			}

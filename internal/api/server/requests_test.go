@@ -50,6 +50,11 @@ func TestSubmit(t *testing.T) {
 	f.expect(200, `"state":"held"`, "alice", "GET /v1/tasks/"+held.Short()+"?wait=1ms", "")
 	f.expect(200, fmt.Sprintf(`{"end":{"unfinished":[%q]}}`, held), "alice", "POST /v1/tasks/wait", `{"ids":[0,`+held.Short()+`],"wait":0}`)
 	f.expect(200, `"next":"task-0000000003"`, "bob", "GET /v1/tasks?owner=alice&limit=2", "")
+	for cursor, want := range map[string]int{"0": 0, "2": 2} {
+		if r := f.expect(200, `"end"`, "bob", "GET /v1/tasks/all?cursor="+cursor, ""); strings.Count(r.text, `"item"`) != want {
+			t.Errorf("the tasks before %s are %s", cursor, r.text)
+		}
+	}
 
 	rows := f.run("alice", `{"run":"echo {b}-{a}","values":[{"a":1,"b":"x y"},{"a":2,"b":"$HOME"}]}`)
 	f.expect(200, "$HOME-2\n", "alice", "GET /v1/tasks/"+rows.Short()+"/output?element=2", "")
