@@ -67,7 +67,7 @@ func (c *call) allTasks(ctx context.Context, in api.ListQuery, send func(ops.Tas
 		return acknowledge(invalid(err))
 	}
 	for t, err := range c.queue.All(ctx, q) {
-		if err == nil {
+		if err == nil && (q.Before == "" || task.CompareIDs(t.ID, q.Before) < 0) { // All ignores the cursor.
 			err = send(c.redactTask(t))
 		}
 		if err != nil {

@@ -40,6 +40,8 @@ var specFields = map[string]fieldRule{
 	"on_success": settable, "on_failure": settable,
 	"owner": settable | public, // Submitting overwrites the owner.
 
+	"seal": 0, // Submitting sets the seal.
+
 	"control": public, "task": public, "held_with": public, "schedule": public, "retry_of": public,
 	"retry_root": public, "retry_partial": public, "hook_of": public,
 }

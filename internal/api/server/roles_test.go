@@ -63,6 +63,10 @@ var samples = map[string]sample{
 	"removeLimit":         {name: "license", before: `PUT /v1/limits/license {"most":2}`},
 	"putSchedule":         {body: `{"cron":"@every 48h","task":{"run":"true"}}`},
 	"reschedule":          {body: `{"cron":"@every 48h","zone":""}`},
+	"setSecret":           {body: `{"value":"` + canary + `"}`},
+	"setSharedSecret":     {body: `{"value":"` + canary + `"}`},
+	"removeSecret":        {before: `PUT /v1/secrets/alice {"value":"` + canary + `"}`},
+	"removeSharedSecret":  {before: `PUT /v1/shared-secrets/alice {"value":"` + canary + `"}`},
 	"createToken":         {body: `{"name":"carol","role":"user"}`},
 	"revokeToken":         {name: "dave", before: `POST /v1/tokens {"name":"dave","role":"user"}`},
 }
