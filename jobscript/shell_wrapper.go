@@ -182,6 +182,8 @@ func Text(s task.Spec) string {
 			targets = fmt.Sprintf("%d tasks", set.Len())
 		}
 		text = "(" + strings.TrimSpace(s.Control+" "+targets) + ")"
+	case s.Workflow != nil:
+		text = "(workflow)"
 	case s.Handler != "":
 		text = strings.TrimSpace("(handler " + s.Handler + ") " + string(s.Payload))
 	case len(s.Argv) > 0:

@@ -240,6 +240,7 @@ func runWorker(ctx context.Context, at coordinator.Config, exit func(), name, di
 		Coordinator: at, Listener: zktest.NewListener(), Name: name, Dir: dir, Slots: 2,
 		Handlers: map[string]worker.Handler{
 			"succeed": func(context.Context, worker.Task) ([]byte, error) { return nil, nil },
+			"list":    func(_ context.Context, t worker.Task) ([]byte, error) { return nil, t.SetResult([]byte("[1, 2]")) },
 			"try twice": func(ctx context.Context, t worker.Task) ([]byte, error) {
 				worker.Report(ctx, 0.5, "")        // makes the worker update its registration
 				time.Sleep(100 * time.Millisecond) // makes the worker report an element while the next one runs

@@ -153,6 +153,9 @@ var scenarioSteps = []struct {
 		}
 		return errors.Join(expectStatus(ctx, then, task.StatusDone), expectStatus(ctx, never, task.StatusSkipped))
 	}},
+	{"a client submits a workflow with a fan-out", submitWorkflow},
+	{"the master creates the steps of a workflow", submitPlan},
+	{"a workflow is cancelled", cancelWorkflow},
 	{"a finished task runs its hook", func(ctx context.Context, _ *scenario, c *submit.Client) error {
 		return submitWithHook(ctx, c, task.Spec{Key: "hooked", Handler: "succeed", OnSuccess: &task.Spec{Handler: "succeed"}}, task.StatusDone)
 	}},

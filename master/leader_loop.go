@@ -141,6 +141,7 @@ func (l *leader) runRound(writing context.Context) {
 	l.debouncer.setCalm(l.b.IsCalm())
 	l.retire(writing, l.b.Outgoing())
 	l.startReads(writing, l.b.Questions())
+	l.startJobs(writing, l.b.Jobs())
 	l.watchManualTasks(writing)
 	l.watchArrays(writing)
 	if record, ok := l.b.DueBacklog(); ok {

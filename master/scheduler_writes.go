@@ -283,6 +283,10 @@ func (w writer) add(b *batch, i int, m board.Move, now time.Time) {
 		b.add(i, other, w.orderOps(m)...)
 	case board.EndArray:
 		b.add(i, other, attemptOp(m, m.Outcome, now), statusOp(id, m.Status))
+	case board.EndManaged:
+		record := *m.Record
+		record.Ended = now
+		b.add(i, other, createOp(task.AttemptPath(id, m.Attempt), record.Encode()), statusOp(id, m.Status))
 	case board.Skip:
 		b.add(i, other, attemptOp(m, task.OutcomeSkipped, now), statusOp(id, task.StatusSkipped))
 	case board.Refuse:

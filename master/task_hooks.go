@@ -70,7 +70,7 @@ func hookStatus(m *board.Move) task.Status {
 	switch m.Kind {
 	case board.Refuse:
 		return task.StatusFailed
-	case board.EndArray:
+	case board.EndArray, board.EndManaged:
 		return m.Status
 	}
 	return m.Kind.Ending()
@@ -100,6 +100,9 @@ func (w writer) readHook(ctx context.Context, router hookRouter, m board.Move, s
 		}
 	}
 	spec = router.route(ctx, m, spec)
+	if m.Record != nil {
+		return spec.Hook(id, status, m.Attempt, *m.Record), nil
+	}
 	if m.Outcome != "" || m.Kind == board.Refuse { // the last attempt has no znode yet, because this move creates it
 		return spec.Hook(id, status, m.Attempt, task.Attempt{Outcome: m.Outcome}), nil
 	}

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/workflow"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -128,19 +129,8 @@ func (e Elements) digest() (string, error) {
 
 // createOps returns the operations that create the value and progress znodes of an array.
 func (e Elements) createOps(id task.ID, count int) (ops []coordinator.Op) {
-	for k, data := range e.Values {
-		ops = append(ops, coordinator.CreateOp(array.ValuesPath(id, k), data, coordinator.Persistent))
-	}
-	if len(e.Chosen) == 0 {
-		return ops
-	}
-	progress, next := array.NewProgress(count), 0
-	for _, r := range append(slices.Clone(e.Chosen), array.Range{First: count}) {
-		progress.End(array.Range{First: next, Last: r.First - 1}, array.NotChosen)
-		next = r.Last + 1
-	}
-	for k := range array.Blocks(count) {
-		ops = append(ops, coordinator.CreateOp(array.BlockPath(id, k), progress.Block(k), coordinator.Persistent))
+	for _, z := range workflow.ElementZnodes(id, count, e.Values, e.Chosen) {
+		ops = append(ops, coordinator.CreateOp(z.Path, z.Data, coordinator.Persistent))
 	}
 	return ops
 }

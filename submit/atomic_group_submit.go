@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/internal/seal"
+	"github.com/mwqueue/mw/internal/workflow"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -145,6 +146,8 @@ type groupSubmit struct {
 	members []Member
 	start   *Handle   // the [task.ControlStart] request that holds the group; nil for a single member without a key
 	handles []*Handle // one per member; nil until the member's task exists
+
+	workflow *task.Spec // set if the group is a workflow, which then takes the place of the start request
 }
 
 // rollBack handles a failed submit by cancelling the group's start request, which discards all
@@ -253,6 +256,9 @@ func (t *groupSubmit) findExisting(ctx context.Context) error {
 // derived fields.
 func equalExceptDependencies(a, b task.Spec) bool {
 	for _, s := range []*task.Spec{&a, &b} {
+		if s.StepOf, s.Step = "", ""; s.Source(task.EachItem) != "" {
+			s.Array = nil
+		}
 		s.After, s.HeldWith, s.Requires, s.Owner, s.Key = nil, "", nil, "", caller.UnscopedKey(s.Key)
 		*s = seal.Remove(*s)
 		if s.Array != nil {
@@ -319,6 +325,9 @@ func (t *groupSubmit) spec(i int) task.Spec {
 	}
 	if t.start != nil {
 		spec.HeldWith = t.start.id
+	}
+	if w := t.workflow; w != nil {
+		spec = workflow.StepSpec(t.start.id, *w, w.Workflow.Plan[i], func(step int) task.ID { return t.handles[step].id })
 	}
 	if spec.Key == "" && t.key != "" {
 		spec.Key = t.key + "/" + m.Name

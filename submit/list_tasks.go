@@ -63,8 +63,10 @@ type Query struct {
 	Queue  string // "default" matches tasks that specify no queue
 	Owner  string
 
-	// NoControl omits control requests, such as a request to cancel a task.
+	// NoControl omits control requests, such as a request to cancel a task. It also omits workflows,
+	// whose steps represent the same work, unless Workflows or Name is set.
 	NoControl bool
+	Workflows bool
 
 	// Brief omits [Task].Last from finished tasks, because that field can be large. [Client.Tasks]
 	// ignores Brief.
@@ -95,9 +97,9 @@ func (q Query) matches(t Task) bool {
 	}
 	return (q.Name == "" || t.Spec.Name == q.Name) &&
 		(q.Owner == "" || t.Spec.Owner == q.Owner) &&
-		(q.Queue == "" || t.Spec.QueueName() == q.Queue && t.Spec.Control == "" && t.State != StateUnreadable) &&
+		(q.Queue == "" || t.Spec.QueueName() == q.Queue && t.Spec.Control == "" && t.Spec.Workflow == nil && t.State != StateUnreadable) &&
 		(len(q.States) == 0 || slices.Contains(q.States, state) || t.Running && slices.Contains(q.States, StateRunning)) &&
-		(!q.NoControl || t.Spec.Control == "")
+		(!q.NoControl || t.Spec.Control == "" && (t.Spec.Workflow == nil || q.Workflows || q.Name != ""))
 }
 
 // A Listing is the result of a [Query].

@@ -40,8 +40,9 @@ type Outlook struct {
 	Reserved    string
 	ReservedFor task.ID
 
-	place    task.Place        // the master's response, or zero
-	declined map[string]string // the workers that have declined the task, with their reasons
+	place      task.Place        // the master's response, or zero
+	declined   map[string]string // the workers that have declined the task, with their reasons
+	incomplete task.ID           // the task or its workflow, if a client has not submitted all steps yet
 }
 
 // Outlook returns the scheduling diagnosis for a task. The error wraps [ErrNoTask] if the task does
@@ -56,7 +57,7 @@ func (c *Client) Outlook(ctx context.Context, id task.ID) (Outlook, error) {
 		if err := o.readCluster(ctx, s); err != nil || !o.waits() {
 			return err
 		}
-		if err := cmp.Or(c.master.readQueue(ctx, s, &o), c.master.readLimitsOf(ctx, s, &o), o.readDependencies(ctx, s, &c.index.retries), o.readDeclines(ctx, s)); err != nil {
+		if err := cmp.Or(c.master.readQueue(ctx, s, &o), c.master.readLimitsOf(ctx, s, &o), o.readDependencies(ctx, s, &c.index.retries), o.readWorkflow(ctx, s, &c.index.retries), o.readDeclines(ctx, s)); err != nil {
 			return err
 		}
 		var others []task.ID
@@ -210,7 +211,7 @@ func (c *Client) WaitsFor(ctx context.Context, ids ...task.ID) (Reason, error) {
 					return err
 				}
 			}
-			if err := cmp.Or(c.master.readQueue(ctx, s, &o), c.master.readLimitsOf(ctx, s, &o), o.readDependencies(ctx, s, &c.index.retries), o.readDeclines(ctx, s)); err != nil {
+			if err := cmp.Or(c.master.readQueue(ctx, s, &o), c.master.readLimitsOf(ctx, s, &o), o.readDependencies(ctx, s, &c.index.retries), o.readWorkflow(ctx, s, &c.index.retries), o.readDeclines(ctx, s)); err != nil {
 				return err
 			}
 			if others, err = o.readUntilFit(ctx, s, others); err != nil {
@@ -241,7 +242,7 @@ func (c *Client) Obstacle(ctx context.Context, ids ...task.ID) (Obstacle, error)
 // readDependencies stores unfinished dependencies of the task in o.After. It reads the dependencies
 // in chunks, and stops after the first chunk that contains an unfinished dependency.
 func (o *Outlook) readDependencies(ctx context.Context, s *coordinator.Session, retries *lookup.Finder) error {
-	o.After = nil
+	o.After, o.incomplete = nil, ""
 	if len(o.Task.Spec.Before()) == 0 || o.Task.Attempts > 0 {
 		return nil
 	}
@@ -254,6 +255,11 @@ func (o *Outlook) readDependencies(ctx context.Context, s *coordinator.Session, 
 	for _, a := range o.Task.Spec.After {
 		ids = append(ids, a.Task)
 	}
+	return o.readUnfinished(ctx, s, retries, ids)
+}
+
+// readUnfinished stores the unfinished tasks among ids in o.After, as described for readDependencies.
+func (o *Outlook) readUnfinished(ctx context.Context, s *coordinator.Session, retries *lookup.Finder, ids []task.ID) error {
 	assignments, err := readRunning(ctx, s)
 	if err != nil {
 		return err

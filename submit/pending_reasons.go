@@ -65,13 +65,18 @@ func (o *Outlook) Reasons(now time.Time) (reasons []Reason) {
 	} else if o.Task.State == StateHeld {
 		reasons = append(reasons, Reason{Obstacle: Held, Text: "the task is held and does not start until it is released", Task: o.Task.ID})
 	}
-	if len(o.After) > 0 {
+	if o.incomplete != "" {
+		reasons = append(reasons, Reason{Obstacle: Behind, Text: incompleteGroupText(o.incomplete)})
+	} else if len(o.After) > 0 {
 		reasons = append(reasons, o.dependencyReason())
 	}
 	add(o.Task.Again.After(now), BacksOff, o.Task.backoffText(now))
 	at := o.Task.Starts()
 	add(at.After(now), NotYet, "the task is scheduled to start at "+at.Local().Format("2006-01-02 15:04:05 -07:00"))
 	add(!o.Leads, NoMaster, "no master is active: the task waits until a master starts")
+	if o.Task.Spec.Workflow != nil { // a workflow needs no worker
+		return reasons
+	}
 	unfit, full := o.workerReasons()
 	reasons = append(reasons, unfit...)
 	if queue := o.Task.Spec.QueueName(); o.Queue.Paused {
@@ -258,7 +263,13 @@ func (o *Outlook) dependencyReason() Reason {
 	if first.Spec.Control == task.ControlStart {
 		return Reason{Obstacle: Behind, Text: incompleteGroupText(first.ID)}
 	}
-	r := Reason{Obstacle: Behind, Text: "waits for its dependency " + first.ID.Short() + ", which " + first.activityText()}
+	relation := "dependency "
+	if first.Spec.StepOf == o.Task.ID {
+		relation = "step "
+	} else if first.ID == o.Task.Spec.HeldWith {
+		relation = "workflow "
+	}
+	r := Reason{Obstacle: Behind, Text: "waits for its " + relation + first.ID.Short() + ", which " + first.activityText()}
 	if first.State == StateWaiting || first.State == StateHeld {
 		r.Task = first.ID
 	}

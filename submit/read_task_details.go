@@ -91,6 +91,9 @@ func (c *Client) Task(ctx context.Context, id task.ID) (Task, []Attempt, error) 
 		}
 		t, err = readTask(ctx, s, id, assignments[id])
 		if err == nil {
+			err = t.deriveWorkflowState(ctx, s, assignments)
+		}
+		if err == nil {
 			attempts, err = readAttempts(ctx, s, id)
 		}
 		if errors.Is(err, ErrNoTask) {
@@ -160,6 +163,9 @@ func readEach(ctx context.Context, s *coordinator.Session, tasks []Task, assignm
 		g.Go(func() error {
 			id := tasks[i].ID
 			t, err := readTask(reading, s, id, assignments[id])
+			if err == nil {
+				err = t.deriveWorkflowState(reading, s, assignments)
+			}
 			switch {
 			case errors.Is(err, ErrNoTask):
 				t, err = Task{ID: id}, nil

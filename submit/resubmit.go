@@ -23,6 +23,8 @@ func (t Task) Repeat() (task.Spec, error) {
 	switch {
 	case t.Spec.Control != "":
 		why = fmt.Sprintf("it is a request to %s %s", t.Spec.Control, t.Spec.Task)
+	case t.Spec.Workflow != nil:
+		why = "it is a workflow"
 	case t.SpecGone:
 		why = "its command and flags exceed 2 KiB, so the history did not keep them"
 	case t.State == StateUnreadable:

@@ -85,7 +85,7 @@ func newBatches(specs []task.Spec) ([]*batch, error) {
 		}
 		data := spec.Encode()
 		op := coordinator.CreateOp(task.PathPrefix, data, coordinator.Sequential)
-		if spec.Array != nil {
+		if spec.Array != nil || spec.Workflow != nil || spec.AwaitsItems() {
 			op = op.WithAccess(spec.Access())
 		}
 		if n := len(batches); n == 0 || batches[n-1].full(op) {

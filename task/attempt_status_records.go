@@ -63,6 +63,9 @@ type Attempt struct {
 	// Elements holds an array's element counts by final state. ParseCounts in package task/array
 	// decodes it.
 	Elements json.RawMessage `json:"elements,omitempty"`
+
+	// Steps holds a copy of a workflow's list of steps, for the history.
+	Steps json.RawMessage `json:"steps,omitempty"`
 }
 
 // StartHeader is the HTTP header that a worker sends with status 410 Gone. Its value is the number
@@ -168,6 +171,9 @@ func (a Attempt) Encode() []byte {
 	o.number("files", int64(a.Files))
 	if len(a.Elements) > 0 {
 		o.raw("elements", encodeJSON(a.Elements))
+	}
+	if len(a.Steps) > 0 {
+		o.raw("steps", encodeJSON(a.Steps))
 	}
 	return o.end()
 }

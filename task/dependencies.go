@@ -6,6 +6,7 @@ import "fmt"
 type After struct {
 	Task ID     `json:"task"`
 	If   Ending `json:"if,omitempty"` // the required outcome; default: [IfDone]
+	Each Each   `json:"each,omitempty"`
 }
 
 // Ending is a dependency condition: the outcome that a dependency must have for its dependent task

@@ -57,6 +57,9 @@ func (f Finished) Short() Finished {
 	if len(a.Result) > maxFinishedResult {
 		a.dropResult()
 	}
+	if len(a.Steps) > maxInline {
+		a.Steps = nil
+	}
 	for _, text := range []*string{&a.Worker, &a.Addr, &a.Store, (*string)(&a.Outcome), (*string)(&a.SkippedFor), &a.Signal, &a.Error, &a.Warning} {
 		*text = firstBytes(*text, maxFinishedText)
 	}
@@ -97,6 +100,8 @@ func (f *Finished) shortenSpec(limit int) {
 		HookOf: ID(firstBytes(string(s.HookOf), maxFinishedText)), Owner: firstBytes(s.Owner, maxOwner),
 		Control: firstBytes(s.Control, maxFinishedText), Task: ID(firstBytes(string(s.Task), maxFinishedText)),
 		RetryRoot: ID(firstBytes(string(s.RetryRoot), maxFinishedText)), RetryPartial: s.RetryPartial,
+		Workflow: s.Workflow.summary(), StepOf: ID(firstBytes(string(s.StepOf), maxFinishedText)), Step: firstBytes(s.Step, maxFinishedText),
+		Schedule: firstBytes(s.Schedule, maxFinishedText), ScheduledAt: s.ScheduledAt,
 	}.Encode())
 }
 

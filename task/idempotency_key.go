@@ -79,6 +79,9 @@ func DigestSpec(data []byte) string {
 		if s.RetryRoot != "" { // a retry that has taken over a unique key stands for its original
 			s.RetryOf, s.RetryRoot = "", ""
 		}
+		if s.Source(EachItem) != "" { // the master rewrites these fields of a fan-out
+			s.Array, s.Requires = nil, nil
+		}
 		data = s.withoutAmbient().Encode()
 	}
 	return digest(data)

@@ -176,12 +176,18 @@ func lookupAccess(path string) (access Access, ok bool) {
 }
 
 // Access returns the permissions for the task's znode. They are the same as those from [AccessOf],
-// with one exception. If the task is an array with Values or Chosen set, clients may create child
-// znodes in order to upload the element data.
+// with two exceptions. Clients may create children in order to upload an array's element data or a
+// workflow's list of steps. Masters may rewrite the spec of a fan-out.
 func (s Spec) Access() Access {
 	access := AccessOf(PathPrefix)
 	if a := s.Array; a != nil && (len(a.Values) > 0 || a.Chosen) {
 		access.Create = RoleClient
+	}
+	if s.Workflow != nil && len(s.Workflow.Plan) == 0 {
+		access.Create = RoleClient
+	}
+	if s.AwaitsItems() {
+		access.Write = RoleMaster
 	}
 	return access
 }

@@ -13,7 +13,8 @@ import (
 )
 
 // Spec describes a task: a command or handler to run, or a control request for the master. It is
-// the data of the task's znode. Exactly one of Shell, Argv, Handler and Control must be set.
+// the data of the task's znode. Exactly one of Shell, Argv, Handler, Workflow and Control must be
+// set.
 type Spec struct {
 	// Key is the idempotency key, which lets a client find the task after a lost reply. If the
 	// caller does not set it, the client generates a new key for each submit.
@@ -84,7 +85,7 @@ type Spec struct {
 	// Held makes the task wait until it is released; see [ParseHeld].
 	Held bool `json:"held,omitempty"`
 
-	// HeldWith is the ID of the [ControlStart] request that starts this task's group.
+	// HeldWith is the ID of the workflow or [ControlStart] request that starts this task's group.
 	HeldWith ID `json:"held_with,omitempty"`
 
 	Control string `json:"control,omitempty"` // a control request for the master, such as [ControlCancel]
@@ -122,8 +123,16 @@ type Spec struct {
 	// Array, if set, makes the task a job array that runs once per element.
 	Array *Array `json:"array,omitempty"`
 
-	// Schedule names the schedule that submitted this task, if any.
-	Schedule string `json:"schedule,omitempty"`
+	// Workflow, if set, makes the task a workflow. In the workflow's steps and their retries, StepOf is
+	// the workflow's ID and Step is the step's name.
+	Workflow *Workflow `json:"workflow,omitempty"`
+	StepOf   ID        `json:"step_of,omitempty"`
+	Step     string    `json:"step,omitempty"`
+
+	// Schedule names the schedule that submitted this task, if any. ScheduledAt is the time for which
+	// the run was scheduled. Steps, hooks and retries inherit ScheduledAt.
+	Schedule    string    `json:"schedule,omitempty"`
+	ScheduledAt time.Time `json:"scheduled_at,omitzero"`
 
 	// RetryOf is the ID of the original task if this task is a resubmission. It is empty if the task
 	// repeats only some of an array's unsuccessful elements. RetryRoot is set in both cases, and is the
@@ -242,7 +251,8 @@ func (s Spec) Encode() []byte {
 // isSimple reports whether the spec sets no fields other than Key, Shell, Argv, Handler, Payload,
 // Name, Owner and Seal.
 func (s *Spec) isSimple() bool {
-	return s.Interpreter == "" && s.PathPrefix == "" && s.Secrets == nil &&
+	return s.Workflow == nil && s.StepOf == "" && s.Step == "" && s.ScheduledAt.IsZero() &&
+		s.Interpreter == "" && s.PathPrefix == "" && s.Secrets == nil &&
 		!s.Unique && s.KeyFor == 0 && s.Env == nil && s.Dir == "" && s.Stdin == nil && s.Timeout == 0 && s.Priority == 0 &&
 		s.Queue == "" && s.On == nil && s.Needs == nil && s.After == nil && !s.Held && s.HeldWith == "" && s.Control == "" &&
 		s.Task == "" && s.Retries == 0 && s.Backoff == Backoff{} && s.RetryOn == nil && s.FailOn == nil && s.At.IsZero() &&
@@ -253,7 +263,7 @@ func (s *Spec) isSimple() bool {
 // Validate returns an error if the spec is invalid.
 func (s Spec) Validate() error {
 	set := 0
-	for _, is := range []bool{strings.TrimSpace(s.Shell) != "", len(s.Argv) > 0, s.Handler != "", s.Control != ""} {
+	for _, is := range []bool{strings.TrimSpace(s.Shell) != "", len(s.Argv) > 0, s.Handler != "", s.Workflow != nil, s.Control != ""} {
 		if is {
 			set++
 		}
@@ -262,7 +272,7 @@ func (s Spec) Validate() error {
 	case set == 0:
 		return errors.New("task: spec: empty command")
 	case set > 1:
-		return errors.New("task: spec: more than one of shell, argv, handler and control is set")
+		return errors.New("task: spec: more than one of shell, argv, handler, workflow and control is set")
 	case len(s.Argv) > 0 && s.Argv[0] == "":
 		return errors.New("task: spec: the program name in argv is empty")
 	case strings.Contains(string(s.Task), "/"):
@@ -293,7 +303,7 @@ func (s Spec) Validate() error {
 			return fmt.Errorf("task: spec: %w", err)
 		}
 	}
-	if err := cmp.Or(s.validateOwner(), s.validateInterpreter(), s.validateEnv(), s.validateSecrets(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray()); err != nil {
+	if err := cmp.Or(s.validateOwner(), s.validateInterpreter(), s.validateEnv(), s.validateSecrets(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray(), s.validateWorkflow()); err != nil {
 		return err
 	}
 	return s.validateText()
@@ -332,7 +342,7 @@ func (s Spec) validateEnv() error {
 
 // validateText applies [checkText] to the spec's strings.
 func (s Spec) validateText() error {
-	for _, texts := range [...][]string{{s.Key, s.Shell, s.Handler, s.Name, s.Dir, s.Control, string(s.Task), s.Schedule}, s.Argv, s.Requires} {
+	for _, texts := range [...][]string{{s.Key, s.Shell, s.Handler, s.Name, s.Dir, s.Control, string(s.Task), s.Schedule, s.Step}, s.Argv, s.Requires} {
 		for _, text := range texts {
 			if err := checkText(text); err != nil {
 				return err

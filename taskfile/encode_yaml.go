@@ -27,6 +27,13 @@ func (f Format) Encode(file *File) ([]byte, error) {
 	if file.Key != "" {
 		root.Content = append(root.Content, textNode("key"), textNode(file.Key))
 	}
+	for _, v := range file.Values {
+		field, _ := f.field(v.Field)
+		root.Content = append(root.Content, textNode(v.Field), valueNode(field.Kind, v.Texts))
+	}
+	if len(file.Params) > 0 {
+		root.Content = append(root.Content, textNode("params"), valueNode(Pairs, file.Params))
+	}
 	root.Content = append(root.Content, textNode("tasks"), tasks)
 	var b bytes.Buffer
 	encoder := yaml.NewEncoder(&b)

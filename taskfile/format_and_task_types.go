@@ -11,6 +11,9 @@ import (
 type Format struct {
 	Fields []Field
 
+	// TopLevel names the Fields that a file can also set for the whole workflow.
+	TopLevel []string
+
 	// Nearest returns the entry of names that word is probably a misspelling of, or "" if there is
 	// none. Nearest may be nil.
 	Nearest func(word string, names []string) string
@@ -51,6 +54,9 @@ const (
 type File struct {
 	Key   string // the workflow's idempotency key, or ""
 	Tasks []Task // in file order
+
+	Params []string // the parameters, as NAME=DEFAULT, or as NAME if there is no default
+	Values []Value  // the fields that [Format].TopLevel names
 }
 
 // A Task is one task in a workflow file. At most one of Shell, Argv and Payload is set. Shell and

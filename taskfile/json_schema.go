@@ -34,6 +34,11 @@ func (f Format) Schema() []byte {
 		},
 		"definitions": object{"fields": all},
 	}
+	top := schema["properties"].(object)
+	top["params"] = Field{Kind: Pairs, About: "Parameters and their defaults; every task receives them as environment variables"}.schema(texts)
+	for _, name := range f.TopLevel {
+		top[name] = fields[name]
+	}
 	data, err := json.MarshalIndent(schema, "", "  ")
 	if err != nil {
 		panic(fmt.Sprintf("taskfile: schema: %v", err)) // the schema contains only plain JSON types

@@ -117,9 +117,10 @@ func (r *parser) file(root *yaml.Node) (*File, error) {
 			}
 		case "tasks":
 			tasks = p.value
+		case "params":
+			file.Params, err = r.value(Field{Name: "params", Kind: Pairs}, p.value)
 		default:
-			names := []string{"tasks", "defaults", "key"}
-			err = p.at.errorf("there is no field %.60q here%s; a file has tasks, defaults and key", p.name, r.suggestion(p.name, names))
+			err = r.topLevelValue(file, p)
 		}
 		if err != nil {
 			return nil, err
@@ -152,6 +153,18 @@ func (r *parser) file(root *yaml.Node) (*File, error) {
 		file.Tasks = append(file.Tasks, t)
 	}
 	return file, r.resolveDependencies(file)
+}
+
+// topLevelValue parses a field that applies to the whole workflow.
+func (r *parser) topLevelValue(file *File, p pair) error {
+	f, ok := r.field(p.name)
+	if !ok || !slices.Contains(r.TopLevel, p.name) {
+		names := append([]string{"tasks", "defaults", "params", "key"}, r.TopLevel...)
+		return p.at.errorf("there is no field %.60q here%s; a file has %s", p.name, r.suggestion(p.name, names), strings.Join(names, ", "))
+	}
+	texts, err := r.value(f, p.value)
+	file.Values = append(file.Values, Value{f.Name, texts, placeOf(p.value)})
+	return err
 }
 
 // A rawTask holds the fields of one task before defaults are applied. The file's "defaults" section

@@ -70,7 +70,7 @@ func parseID(text string) (task.ID, error) {
 func (p *Page) tasks(r *http.Request) (_ any, err error) {
 	params := r.URL.Query()
 	query := submit.Query{
-		Limit: tasksPerPage, Name: params.Get("name"), Queue: params.Get("queue"), NoControl: true, Brief: true,
+		Limit: tasksPerPage, Name: params.Get("name"), Queue: params.Get("queue"), NoControl: true, Workflows: true, Brief: true,
 		States: slices.DeleteFunc(params["state"], func(s string) bool { return s == "" }),
 	}
 	if before := params.Get("before"); before != "" {

@@ -250,7 +250,7 @@ func parseSpec(data []byte, isUnit bool, err error) (task.Spec, error) {
 	if err == nil {
 		err = spec.Validate()
 	}
-	if err == nil && spec.Control != "" {
+	if err == nil && (spec.Control != "" || spec.Workflow != nil || spec.AwaitsItems()) {
 		err = errors.New("worker: a control task can only be handled by the master")
 	}
 	if err == nil && isUnit != (spec.Array != nil) {

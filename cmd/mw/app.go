@@ -35,6 +35,7 @@ func builders() []builder {
 		{"top", taskcmd.TopCommand},
 		{"status", taskcmd.StatusCommand},
 		{"explain", taskcmd.ExplainCommand},
+		{"graph", submitcmd.GraphCommand},
 		{"events", taskcmd.EventsCommand},
 		{"wait", taskcmd.WaitCommand},
 		{"logs", taskcmd.LogsCommand},

@@ -77,7 +77,7 @@ func grouped(flags []cli.Flag) (groups []flagGroup) {
 // the last group.
 var commandThemes = []struct{ title, names string }{
 	{"Run commands", "submit each cron lock"},
-	{"Inspect tasks", "ps top status explain events wait logs results files"},
+	{"Inspect tasks", "ps top status explain graph events wait logs results files"},
 	{"Control tasks", "cancel retry hold release"},
 	{"Manage workers, queues and limits", "workers drain undrain queue limit secret"},
 	{"Run a cluster", "dev server master worker access"},

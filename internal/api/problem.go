@@ -103,6 +103,7 @@ var sentinels = []struct {
 	{"finished", http.StatusConflict, submit.ErrFinal},
 	{"not_finished", http.StatusConflict, submit.ErrNotEnded},
 	{"not_an_array", http.StatusConflict, submit.ErrNoArray},
+	{"not_a_workflow", http.StatusConflict, submit.ErrNoWorkflow},
 	{"not_started", http.StatusConflict, submit.ErrNotStarted},
 	{"would_skip", http.StatusConflict, ops.ErrWouldSkip},
 	{"not_retryable", http.StatusConflict, submit.ErrNotAgain},

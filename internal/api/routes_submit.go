@@ -19,10 +19,6 @@ var (
 		Name: "submitTasks", Method: "POST", Path: "/v1/tasks", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxBatchBody,
 		Summary: "Submit one task, or a list of independent tasks",
 	}
-	SubmitWorkflow = Call[Submission[Workflow], SubmittedWorkflow]{
-		Name: "submitWorkflow", Method: "POST", Path: "/v1/workflows", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxBatchBody,
-		Summary: "Submit tasks that depend on each other, either all or none",
-	}
 	SubmitSpecs = Call[Submission[Specs], Submitted]{
 		Name: "submitSpecs", Method: "POST", Path: "/v1/specs", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody,
 		Summary: "Submit independent tasks in their stored form",
@@ -33,7 +29,7 @@ var (
 	}
 	SubmitGroup = Call[Submission[Group], Submitted]{
 		Name: "submitGroup", Method: "POST", Path: "/v1/specs/group", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody,
-		Summary: "Submit a workflow in its stored form",
+		Summary: "Submit an atomic group of tasks in their stored form",
 	}
 	ResolveDependencies = Call[Body[Dependencies], ResolvedDependencies]{
 		Name: "resolveDependencies", Method: "POST", Path: "/v1/specs/dependencies", Role: auth.User, MaxBody: MaxBatchBody,
@@ -55,17 +51,6 @@ type Submission[T any] struct {
 type Submitted struct {
 	ID    task.ID   `json:"id,omitempty" doc:"The task's ID, if the request had exactly one task."`
 	Tasks []ops.Ref `json:"tasks" doc:"All tasks, in the order of the request."`
-}
-
-// A Workflow is a set of named tasks. Their dependency fields can contain those names.
-type Workflow struct {
-	Key   string                 `json:"key,omitempty" doc:"The workflow's idempotency key. It overrides the header."`
-	Tasks map[string]TaskRequest `json:"tasks"`
-}
-
-// SubmittedWorkflow identifies a workflow's tasks by name.
-type SubmittedWorkflow struct {
-	Tasks map[string]ops.Ref `json:"tasks"`
 }
 
 // Specs lists tasks in their stored form.

@@ -140,19 +140,20 @@ var states = strings.Fields("waiting held assigned running cancelling done faile
 
 // A ListQuery filters a list of tasks.
 type ListQuery struct {
-	States   []string `query:"state" doc:"States such as waiting, running, done or failed."`
-	Name     string   `query:"name"`
-	Queue    string   `query:"queue"`
-	Owner    string   `query:"owner"`
-	Limit    int      `query:"limit" doc:"The size of a page, up to 10,000. Default: 50."`
-	Cursor   task.ID  `query:"cursor" doc:"The \"next\" field of the previous page."`
-	Requests bool     `query:"requests" doc:"Include control requests, such as a request to cancel a task."`
-	Brief    bool     `query:"brief" doc:"Omit each task's last attempt from a stream."`
+	States    []string `query:"state" doc:"States such as waiting, running, done or failed."`
+	Name      string   `query:"name"`
+	Queue     string   `query:"queue"`
+	Owner     string   `query:"owner"`
+	Limit     int      `query:"limit" doc:"The size of a page, up to 10,000. Default: 50."`
+	Cursor    task.ID  `query:"cursor" doc:"The \"next\" field of the previous page."`
+	Requests  bool     `query:"requests" doc:"Include control requests, such as a request to cancel a task."`
+	Brief     bool     `query:"brief" doc:"Omit each task's last attempt from a stream."`
+	Workflows bool     `query:"workflows" doc:"Include workflows. A filter by name always includes them."`
 }
 
 // NewListQuery converts a query to its HTTP form.
 func NewListQuery(q submit.Query) ListQuery {
-	return ListQuery{States: q.States, Name: q.Name, Queue: q.Queue, Owner: q.Owner, Limit: q.Limit, Cursor: q.Before, Requests: !q.NoControl, Brief: q.Brief}
+	return ListQuery{States: q.States, Name: q.Name, Queue: q.Queue, Owner: q.Owner, Limit: q.Limit, Cursor: q.Before, Requests: !q.NoControl, Workflows: q.Workflows, Brief: q.Brief}
 }
 
 // Query is the inverse of [NewListQuery].
@@ -164,7 +165,7 @@ func (q ListQuery) Query() (submit.Query, error) {
 	}
 	return submit.Query{
 		States: q.States, Name: q.Name, Queue: q.Queue, Owner: q.Owner,
-		Limit: min(q.Limit, MaxBatch), Before: q.Cursor, NoControl: !q.Requests, Brief: q.Brief,
+		Limit: min(q.Limit, MaxBatch), Before: q.Cursor, NoControl: !q.Requests, Workflows: q.Workflows, Brief: q.Brief,
 	}, nil
 }
 

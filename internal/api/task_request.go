@@ -15,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/secret"
 	"github.com/mwqueue/mw/internal/units"
+	"github.com/mwqueue/mw/internal/workflow"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -67,6 +68,7 @@ type TaskRequest struct {
 
 	Array    List              `json:"array,omitempty" doc:"The element numbers of a job array, such as 1-1000 or 1,5,9-12."`
 	Values   []json.RawMessage `json:"values,omitempty" doc:"The values of a job array, one per element. Elements are numbered from 1. A value replaces {} in a command, or is a handler's argument."`
+	EachFrom List              `json:"each-from,omitempty" doc:"After this task has succeeded, run once for each item in its result: each line, or each entry of a JSON array."`
 	Jobs     int               `json:"jobs,omitempty" doc:"The maximum number of elements that run concurrently."`
 	MaxFails int               `json:"max-fails,omitempty" doc:"Cancel the remaining elements after this many have failed."`
 }
@@ -189,6 +191,10 @@ func (r TaskRequest) readArray(spec *task.Spec) (e submit.Elements, err error) {
 	var shape task.Array
 	var columns []string
 	switch {
+	case r.EachFrom != nil && (r.Array != nil || r.Values != nil || r.Jobs != 0 || r.MaxFails != 0):
+		return e, errors.New(`"each-from" cannot be combined with "array", "values", "jobs" or "max-fails"`)
+	case r.EachFrom != nil:
+		columns = workflow.ItemFields(*spec)
 	case r.Array != nil && r.Values != nil:
 		return e, errors.New(`give "array" or "values", not both`)
 	case r.Array != nil:
@@ -204,7 +210,9 @@ func (r TaskRequest) readArray(spec *task.Spec) (e submit.Elements, err error) {
 		return e, nil
 	}
 	shape.Together, shape.MaxFails = cmp.Or(r.Jobs, shape.Together), r.MaxFails
-	spec.Array = &shape
+	if r.EachFrom == nil { // The master sets the array of a fan-out.
+		spec.Array = &shape
+	}
 	switch {
 	case err != nil, spec.Handler != "":
 	case len(spec.Argv) > 0:
@@ -242,18 +250,22 @@ func packValues(all []json.RawMessage, isCommand bool) (blocks [][]byte, firsts 
 
 // Dependencies parses the request's dependency fields. The steps parameter maps the names of the
 // tasks in the same workflow to their indexes; it is nil outside a workflow.
-func (r TaskRequest) Dependencies(steps map[string]int) (existing []ops.Dependency, within []submit.MemberAfter, err error) {
+func (r TaskRequest) Dependencies(steps map[string]int) (existing []ops.Dependency, within []task.StepAfter, err error) {
 	for _, field := range []struct {
 		name  string
 		ends  task.Ending
+		each  task.Each
 		texts List
-	}{{"after", task.IfDone, r.After}, {"after-any", task.IfAny, r.AfterAny}, {"after-failed", task.IfFailed, r.AfterFailed}} {
+	}{
+		{"after", task.IfDone, "", r.After}, {"after-any", task.IfAny, "", r.AfterAny}, {"after-failed", task.IfFailed, "", r.AfterFailed},
+		{"each-from", task.IfDone, task.EachItem, r.EachFrom},
+	} {
 		for _, text := range field.texts {
 			if i, ok := steps[text]; ok {
-				within = append(within, submit.MemberAfter{Member: i, If: field.ends})
+				within = append(within, task.StepAfter{Step: i, If: field.ends, Each: field.each})
 				continue
 			}
-			dep := ops.Dependency{Source: field.name, After: task.After{If: field.ends}}
+			dep := ops.Dependency{Source: field.name, After: task.After{If: field.ends, Each: field.each}}
 			switch kind, value, _ := strings.Cut(text, "="); {
 			case value != "" && kind == "key":
 				dep.Key = value

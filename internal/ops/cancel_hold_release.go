@@ -36,7 +36,7 @@ var ErrUnconfirmed = errors.New("request queued but not confirmed")
 // report function once per task, sequentially. A task that has already finished is reported with
 // [submit.ErrFinal] if a user named it, and is omitted if a filter matched it. [Remove] applies only
 // to finished tasks; see [submit.Client.RemoveMany]. If Control returns an error, some requests were
-// not sent.
+// not sent. The action also applies to the steps of a workflow that a user named.
 func (d Direct) Control(ctx context.Context, action Action, targets Targets, report func(task.ID, error)) error {
 	send := map[Action]func(context.Context, []task.ID, func(task.ID, error)) error{
 		Cancel: d.CancelMany, Hold: d.HoldMany, Release: d.ReleaseMany, Remove: d.RemoveMany,
@@ -47,6 +47,9 @@ func (d Direct) Control(ctx context.Context, action Action, targets Targets, rep
 	ids := targets.IDs
 	if !targets.Matched {
 		ids = d.eligible(ctx, action, ids, report)
+		if err := d.controlSteps(ctx, action, ids); err != nil {
+			return err
+		}
 	}
 	if len(ids) == 0 {
 		return nil

@@ -35,6 +35,7 @@ type Queue interface {
 	Controller
 	Waiter
 	Arrays
+	Workflows
 	Cluster
 	Schedules
 	Secrets
@@ -104,6 +105,12 @@ type Arrays interface {
 	WaitElements(ctx context.Context, s Selection, finished func([]Span) error) error
 	CancelElements(ctx context.Context, s Selection, report func(name string, err error) error) error
 	RetryElements(ctx context.Context, s Selection) (Ref, error)
+}
+
+// Workflows submits and inspects workflows. The other operations treat a workflow as a task.
+type Workflows interface {
+	SubmitWorkflow(ctx context.Context, spec task.Spec) (WorkflowRef, error)
+	Steps(ctx context.Context, id task.ID) ([]Step, error)
 }
 
 // Cluster manages workers, queues, owners and limits, and reads the audit log.

@@ -54,7 +54,7 @@ func newSchedule(s submit.Schedule) Schedule {
 			Name: s.Name, Owner: spec.Owner, Cron: s.Cron, Zone: s.Zone, Overlap: s.Overlap, Missed: s.Missed, Paused: s.Paused,
 			Next: views(s.Next, time.Time.UTC), Last: s.Schedule.Last.UTC(), Skipped: s.Skipped.UTC(), Error: s.Error,
 		},
-		State: ScheduleActive, Spec: spec, Command: jobscript.Text(spec),
+		State: ScheduleActive, Spec: withoutPlan(spec), Command: jobscript.Text(spec),
 	}
 	switch {
 	case s.Err != nil:

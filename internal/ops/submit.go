@@ -122,10 +122,12 @@ func (d Direct) ResolveDependencies(ctx context.Context, deps []Dependency) (aft
 			return nil, fmt.Errorf("%s: %w", dep.Source, err)
 		}
 		for _, id := range ids {
-			after = append(after, task.After{Task: id, If: dep.If})
+			after = append(after, task.After{Task: id, If: dep.If, Each: dep.Each})
 		}
 	}
-	slices.SortFunc(after, func(a, b task.After) int { return cmp.Or(task.CompareIDs(a.Task, b.Task), cmp.Compare(a.If, b.If)) })
+	slices.SortFunc(after, func(a, b task.After) int {
+		return cmp.Or(task.CompareIDs(a.Task, b.Task), cmp.Compare(a.If, b.If), cmp.Compare(a.Each, b.Each))
+	})
 	if after = slices.Compact(after); len(after) > task.MaxAfter {
 		return nil, InvalidError(fmt.Sprintf("the task has %d dependencies, the maximum is %d", len(after), task.MaxAfter))
 	}

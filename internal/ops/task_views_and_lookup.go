@@ -77,9 +77,9 @@ func NewTask(t submit.Task, now time.Time) Task {
 			Submitted: t.Submitted.UTC(), Ended: t.Ended.UTC(), Again: t.Again.UTC(), Starts: t.Starts().UTC(),
 			Elements: stateCounts(t.Elements), ElementsRunning: t.ElementsRunning, Progress: t.Progress, SpecGone: t.SpecGone,
 		},
-		Spec: t.Spec, Phase: t.State, Group: groupOf(t), Assigned: t.Assigned, Last: t.Last, Hook: t.Hook,
+		Spec: withoutPlan(t.Spec), Phase: t.State, Group: groupOf(t), Assigned: t.Assigned, Last: t.Last, Hook: t.Hook,
 	}
-	if t.SpecGone && t.Spec.Control == "" {
+	if t.SpecGone && t.Spec.Control == "" && t.Spec.Workflow == nil {
 		t.Spec.Shell = "(long, and not kept)"
 	}
 	v.Command = jobscript.Text(t.Spec)

@@ -29,6 +29,8 @@ func (d Direct) ResultValue(ctx context.Context, id task.ID) ([]byte, error) {
 	switch {
 	case errors.Is(err, submit.ErrNotEnded):
 		err = NotEndedError(id)
+	case len(r.Last.Steps) > 0:
+		err = InvalidError(fmt.Sprintf("%s is a workflow, and only its steps have results: use %s/STEP", id, id.Short()))
 	case len(r.Last.Elements) > 0:
 		err = fmt.Errorf("%s: %w", id, ErrElementsGone)
 	case r.Last.ResultBytes > 0:

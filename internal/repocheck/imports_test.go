@@ -7,7 +7,7 @@ import (
 )
 
 // sharedByRoles lists the packages that the master, the worker and the client may all import.
-const sharedByRoles = "internal/retries/... coordinator task/... direct httpguard boottime machine metrics internal/certexpiry internal/seal"
+const sharedByRoles = "internal/retries/... internal/workflow coordinator task/... direct httpguard boottime machine metrics internal/certexpiry internal/seal"
 
 // importRules limits which packages of this module a package may import. Every rule that matches
 // a package applies to it. Test files are exempt.
@@ -27,6 +27,7 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"internal/retries/lookup", "internal/retries coordinator task/...", "all roles share the search for retries"},
 
 	// Pure packages, which do no I/O.
+	{"internal/workflow", "task/...", "the rules of workflows are pure"},
 	{"internal/retries", "task/...", "the definition of success is pure"},
 	{"master/board", "task task/array master/arrays internal/placement", "the scheduler is pure"},
 	{"internal/placement master/arrays master/schedule values", "task/...", "a pure package needs only the task types"},

@@ -99,12 +99,26 @@ func (k Key) Verify(spec task.Spec) error {
 // returns the retry unchanged unless the retry is otherwise a copy of a verified original.
 func (k Key) Renew(retry, original task.Spec) task.Spec {
 	restored := retry
-	restored.After = original.After
+	if restored.After = original.After; retry.AwaitsItems() { // the retry fans out again
+		restored.Array = original.Array
+	}
 	if retry.Seal == original.Seal && k.Verify(original) == nil && k.Verify(restored) == nil {
 		_, _, values := split(retry.Seal)
+		if retry.AwaitsItems() {
+			values = ""
+		}
 		retry.Seal = k.sealOf(retry, values)
 	}
 	return retry
+}
+
+// SealFanOut seals the array that a fan-out has become, if the fan-out's own seal is valid. The hooks
+// keep their seals, because a task's seal does not vouch for its hooks.
+func (k Key) SealFanOut(fanOut, array task.Spec, values [][]byte) task.Spec {
+	if k.Verify(fanOut) == nil {
+		array.Seal = k.Seal(array, values).Seal
+	}
+	return array
 }
 
 // CoversValues reports whether a verified seal covers a block of array values with the given SHA-256.
@@ -143,6 +157,7 @@ func covered(s task.Spec) task.Spec {
 	s.Seal, s.After, s.OnSuccess, s.OnFailure = "", nil, nil, nil // hooks have their own seals
 	s.Key, s.Unique, s.KeyFor, s.Singleton, s.Requires = "", false, 0, false, nil
 	s.RetryOf, s.RetryRoot, s.RetryPartial = "", "", false
+	s.StepOf, s.Step, s.ScheduledAt = "", "", time.Time{}
 	s.Priority, s.Queue, s.On, s.Needs, s.Held, s.HeldWith = 0, "", nil, nil, false, ""
 	s.At, s.Delay, s.Expire, s.Timeout, s.Grace = time.Time{}, 0, 0, 0, 0
 	s.Retries, s.Backoff, s.RetryOn, s.FailOn, s.AtMostOnce = 0, task.Backoff{}, nil, nil, false

@@ -26,6 +26,7 @@ func (b *Board) Moves(cost int) []Move {
 	p.executeDirectives()
 	p.executeBulk()
 	p.advanceArrays()
+	p.endManaged()
 	p.recoverLost()
 	p.endUnrunnable()
 	p.endExpired()

@@ -166,6 +166,9 @@ func (p *planner) visit(q *bulkRequest, u Unit) (closed bool) {
 		return true
 	case r.state == unresolved, b.directives.precede(q, u):
 		return false
+	case isCancel && b.classes.of(r).isWorkflow:
+		b.stopWorkflow(u, r, task.StatusCancelled)
+		return false
 	case isCancel && b.classes.of(r).isArray && b.arrays.byTask[u.Task] != nil:
 		if !q.started[u] {
 			q.started[u] = true
@@ -238,7 +241,7 @@ func (b *Board) Match(below task.Seq, queue, owner string, ifWaiting, ifHeld boo
 	for u, r := range b.units.all() {
 		c, isHeld := b.classes.of(r), b.directives.holds[u].held
 		switch {
-		case r.isFinal() || r.state == directive:
+		case r.isFinal() || r.state == directive || c.isWorkflow:
 		case r.class != unread && (queue != "" && c.queueName != queue || owner != "" && c.ownerName != owner):
 		// A held record with this capability may be the start request of an atomic group, which is not a task.
 		case !r.isPending() || r.readAt == 0 || c.isArray || isHeld && slices.Contains(c.requires, "held_with"):

@@ -144,6 +144,11 @@ func (b *Board) directiveMove(d *controlRequest) (m Move, ready bool) {
 		return refuse("%s is %s already", d.target, r.status)
 	case r.state == directive || u == d.unit:
 		return refuse("%s is itself a control request", d.target)
+	case isCancel && b.classes.of(r).isWorkflow && !elements.IsRange():
+		b.directives.awaiting[u] = append(b.directives.awaiting[u], *d)
+		d.awaiting = true
+		b.stopWorkflow(u, r, task.StatusCancelled)
+		return Move{}, false
 	case isCancel && b.classes.of(r).isArray && (elements.IsRange() || b.arrays.byTask[u.Task] != nil):
 		if !elements.IsRange() {
 			elements = allElements(u)

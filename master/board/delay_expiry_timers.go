@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
 
@@ -182,7 +183,9 @@ func (p *planner) endExpired() {
 				a.expired = true
 				a.addEndRequest(endRequest{unit: allElements(u), letter: array.Expired})
 			}
-		} else if r := b.units.get(u); r != nil && r.isPending() {
+		} else if r := b.units.get(u); r != nil && r.isPending() && b.classes.of(r).isWorkflow {
+			b.stopWorkflow(u, r, task.StatusExpired)
+		} else if r != nil && r.isPending() {
 			m := Move{Kind: EndExpired, Unit: u}
 			if b.classes.of(r).isArray { // no element has started; the counts are only for the metrics
 				m.Counts = array.Counts{Expired: b.arrays.sizes[u.Task]}.Encode()

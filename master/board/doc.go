@@ -20,6 +20,7 @@
 //	question   a read request; its result is an answer
 //	listing    the children of a znode at some zxid
 //	directive  a control request: a task that the master executes, such as a cancellation
+//	job        a series of reads and writes that advances a workflow or a fan-out
 //	suspect    a suspected poison task, which must run in isolation
 //
 // # Structure
@@ -45,6 +46,7 @@
 //	early_archival.go           earlyArchival tasks of large cancellations on their way to the history
 //	waiting_limits.go           waitingLimits usage of the limits on waiting tasks
 //	arrays.go                   arrayTable    job arrays in progress
+//	workflows.go                managedTable  workflows and fan-outs
 //	retention.go                retention     finished tasks on their way to the history
 //	stats.go                    throughput    counts per minute
 //

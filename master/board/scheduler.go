@@ -32,6 +32,7 @@ type Board struct {
 	directives  directives
 	bulk        bulkRequests
 	arrays      arrayTable
+	managed     managedTable
 	recovery    lossRecovery
 	unrunnable  unrunnableUnits
 	quarantine  quarantine
@@ -125,6 +126,7 @@ func (b *Board) reset() {
 	b.limits.reset()
 	b.workers.health.published = false
 	b.directives.reset()
+	b.managed.reset()
 	b.bulk, b.waiting = nil, waitingLimits{cluster: b.waiting.cluster}
 	b.timers.retries, b.timers.expired, b.recovery.lost, b.unrunnable.pending, b.workers.obsolete = nil, nil, nil, nil, nil
 	b.quarantine, b.reservation, b.specs, b.events.parksLogged = quarantine{}, reservation{}, specCache{}, 0
@@ -150,8 +152,8 @@ func (b *Board) resetUnits() (unchecked []Unit) {
 	for u, r := range b.units.all() {
 		r.question, r.urgent, r.failures, r.logged = 0, false, 0, false
 		if !r.isFinal() {
-			if r.state == directive || len(b.unrunnable.unsupported(r)) > 0 || b.classes.of(r).isArray {
-				// Force a new read, because control requests and array element states are discarded
+			if r.state == directive || len(b.unrunnable.unsupported(r)) > 0 || b.classes.of(r).isArray || b.classes.of(r).isManaged {
+				// Force a new read, because control requests, jobs and array element states are discarded
 				// when a term ends.
 				r.class = unread
 			}

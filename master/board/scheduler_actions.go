@@ -35,6 +35,7 @@ type Move struct {
 	Saving  *Saving       // for SaveElements, the data to write
 	Workers []string      // for EndElements, the workers that are ordered to end the elements in Unit
 	Counts  []byte        // for EndArray; see [task.Attempt].Elements
+	Record  *task.Attempt // for EndManaged, the attempt to write
 
 	// Bulk is true if a bulk request caused the move. Such a move does not complete the request. If
 	// it is a Retire move, the task is deleted without entering the history.
@@ -58,7 +59,7 @@ type Move struct {
 	Directive Unit
 	HoldSaid  bool        // for Hold and Release, whether the unit's hold znode exists
 	Renamed   bool        // the assignment to delete was renamed by a CancelRunning move
-	Status    task.Status // the task's final status; set for EndArray, and for Retire if it is known
+	Status    task.Status // the task's final status; set for EndArray and EndManaged, and for Retire if it is known
 	Ended     time.Time   // when the task reached its final status, on ZooKeeper's clock
 	Because   Unit        // for Skip, the dependency whose condition was not met
 	Zxid      int64       // the zxid of the write, once a move that assigns a unit has completed; 0 if unknown
@@ -93,6 +94,7 @@ const (
 	Retire                    // move a finished task to the history
 	TrimHistory               // delete expired history entries
 	Erase                     // delete removed tasks from the history, and notify the workers
+	EndManaged                // end a workflow or a fan-out with the result of its job
 )
 
 // kindNames appear in GET /api/board, so they must not change.
@@ -100,7 +102,7 @@ var kindNames = [...]string{
 	Assign: "assign", Reassign: "reassign", Requeue: "queue again", EndDead: "dead", EndLost: "lost", EndExpired: "expired", Unassign: "drop",
 	RemoveList: "dismiss", Deregister: "deregister", Cancel: "cancel", CancelRunning: "cancel running", CancelLost: "cancel", Confirm: "confirm", Refuse: "refuse",
 	Hold: "hold", Release: "release", Skip: "skip", SaveElements: "save elements", EndElements: "end elements", EndArray: "end array", Retire: "forget", TrimHistory: "trim history",
-	Erase: "erase",
+	Erase: "erase", EndManaged: "end workflow",
 }
 
 // Ending returns the final status that EndDead, EndLost or EndExpired writes. It is empty for other kinds.
@@ -268,7 +270,7 @@ func (b *Board) moveDone(m Move, r *record) {
 		b.directives.setHold(m.Unit, hold{held: m.Kind == Hold, hasZnode: true})
 		b.reread(m.Unit, r, "") // the read determines the unit's next state
 		b.directiveDone(m)
-	case EndArray:
+	case EndArray, EndManaged:
 		r.attempts = uint32(m.Attempt)
 		end(m.Status)
 	case Retire:

@@ -12,18 +12,21 @@ import (
 
 // A classKey holds the properties that all units of a class share.
 type classKey struct {
-	requires  string // capabilities: sorted, deduplicated and NUL-separated
-	priority  int8
-	isArray   bool
-	isHook    bool // see [Board.Hooks]
-	queueName string
-	ownerName string
-	needs     string // see [task.Demand.Key]
-	excluded  string // the workers that have declined the units; see exclusionKey
+	requires   string // capabilities: sorted, deduplicated and NUL-separated
+	priority   int8
+	isArray    bool
+	isManaged  bool // see managedTable
+	isWorkflow bool
+	isHook     bool // see [Board.Hooks]
+	queueName  string
+	ownerName  string
+	needs      string // see [task.Demand.Key]
+	excluded   string // the workers that have declined the units; see exclusionKey
 }
 
 func classKeyOf(s task.Spec) classKey {
 	k := classKey{priority: int8(s.Urgency()), isArray: s.Array != nil, isHook: s.HookOf != "", queueName: s.QueueName(), ownerName: ownerOf(&s), needs: s.Demand().Key()}
+	k.isWorkflow, k.isManaged = s.Workflow != nil, s.Workflow != nil || s.AwaitsItems()
 	switch len(s.Requires) {
 	case 0:
 	case 1:

@@ -100,7 +100,7 @@ func (b *Board) unfinishedRead(q Question, r *record, a Answer) {
 			b.route(u, r, &a)
 		}
 	case waiting:
-		if a.Spec.Control != "" || b.ready.queueOf(r) != oldQueue || b.unrunnable.includes(r) || a.Held || b.clock.isFuture(a.NotBefore) || b.deps.blocks(u, r) {
+		if a.Spec.Control != "" || b.classes.of(r).isManaged || b.ready.queueOf(r) != oldQueue || b.unrunnable.includes(r) || a.Held || b.clock.isFuture(a.NotBefore) || b.deps.blocks(u, r) {
 			b.route(u, r, &a)
 		}
 	}
@@ -148,7 +148,7 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 		}
 	}
 	b.directives.setHold(u, hold{held: a.Held, hasZnode: a.HoldSaid})
-	b.deps.add(u, a.Spec.Before())
+	b.addDependencies(u, &a.Spec)
 	return true
 }
 
@@ -173,6 +173,9 @@ func (b *Board) enqueue(u Unit, r *record) {
 	switch {
 	case b.unrunnable.includes(r):
 		b.unrunnable.pending = append(b.unrunnable.pending, u)
+	case b.classes.of(r).isManaged:
+		b.enqueueManaged(u, r, isBlocked)
+		return
 	case b.directives.holds[u].held, b.bulk.blocks(u) && !b.classes.of(r).isArray:
 		b.units.setState(r, held)
 		return
@@ -281,6 +284,7 @@ func (b *Board) release(u Unit) {
 	delete(b.recovery.diedOn, u)
 	delete(b.directives.holds, u)
 	b.arrayEnded(u)
+	b.releaseManaged(u)
 	b.deps.remove(u, b.retention.add)
 }
 

@@ -20,6 +20,7 @@ const (
 
 // A keptArray is a finished job array that stays in /tasks instead of moving to the history, so
 // that users can inspect and retry its elements. It stays at most until the history's age limit.
+// An unsuccessful workflow and its steps are kept in the same way; see [History.canResume].
 type keptArray struct {
 	move  board.Move
 	ended time.Time
@@ -29,13 +30,14 @@ type keptArray struct {
 // keepArrays selects the job arrays that stay in /tasks, and adds them to h.arrays. It returns the
 // remaining tasks, and a [board.Kept] outcome for each selected array.
 func (h *History) keepArrays(ctx context.Context, tasks []finished) (others []finished, out []board.Outcome) {
+	resumable := make(map[task.ID]bool)
 	for _, t := range tasks {
-		if !t.isArray || h.limits.Age == 0 || t.record.Ended.Before(h.oldest()) {
+		if h.limits.Age == 0 || t.record.Ended.Before(h.oldest()) || !t.isArray && !h.canResume(ctx, t.workflow, resumable) {
 			others = append(others, t)
 			continue
 		}
 		t.move.Ended = t.record.Ended
-		a := keptArray{t.move, t.record.Ended, h.sizeOf(ctx, t)}
+		a := keptArray{t.move, t.record.Ended, len(t.key.Data) + h.sizeOf(ctx, t)}
 		i, _ := slices.BinarySearchFunc(h.arrays, a, func(a, b keptArray) int { return a.ended.Compare(b.ended) })
 		h.arrays = slices.Insert(h.arrays, i, a)
 		out = append(out, board.Outcome{Move: t.move, Result: board.Kept})

@@ -21,6 +21,7 @@ type finished struct {
 	children []string // names of the children to delete, with the status last
 	key      keys.Task
 	isArray  bool
+	workflow task.ID // the task itself if it is a workflow, or the workflow of which it is a step
 
 	losesResult bool // the record lacks the task's result
 	bytes       int  // the estimated size of the task's znodes
@@ -117,6 +118,9 @@ func (h *History) readTask(ctx context.Context, m board.Move, spec, attempt coor
 	}
 	parsed, _ := task.ParseSpec(data) // an unparsable spec has no key
 	f.key, f.isArray = keys.Task{ID: id, Key: parsed.Key, Data: data, Stat: stat}, parsed.Array != nil
+	if f.workflow = parsed.StepOf; parsed.Workflow != nil {
+		f.workflow = id
+	}
 	switch stat.NumChildren {
 	case 1:
 	case 2: // usually the status and a single attempt

@@ -69,7 +69,7 @@ func (c *call) putSchedule(ctx context.Context, in api.Named[api.ScheduleRequest
 	case request.Spec != nil:
 		spec = *request.Spec
 	default:
-		m, err := c.parseTask(ctx, *request.Task, nil)
+		m, err := c.parseTask(ctx, *request.Task)
 		if err != nil {
 			return out, err
 		}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -17,7 +16,6 @@ import (
 
 func (s *Server) routeSubmit() {
 	handle(s, api.SubmitTasks, (*call).submitTasks)
-	handle(s, api.SubmitWorkflow, (*call).submitWorkflow)
 	handle(s, api.SubmitSpecs, func(c *call, ctx context.Context, in api.Submission[api.Specs]) (api.Submitted, error) {
 		return c.submitSpecs(ctx, in.Key, in.Body.Specs)
 	})
@@ -51,7 +49,7 @@ func (c *call) submitTasks(ctx context.Context, in api.Submission[api.TaskOrBatc
 	}
 	specs := make([]task.Spec, len(in.Body))
 	for i, request := range in.Body {
-		m, err := c.parseTask(ctx, request, nil)
+		m, err := c.parseTask(ctx, request)
 		switch {
 		case err != nil && len(specs) > 1:
 			return api.Submitted{}, fmt.Errorf("task %d of the batch: %w", i+1, err)
@@ -68,18 +66,23 @@ func (c *call) submitTasks(ctx context.Context, in api.Submission[api.TaskOrBatc
 	return c.submitSpecs(ctx, in.Key, specs)
 }
 
-// parseTask converts a request to a task, and resolves its dependencies. See
-// [api.TaskRequest.Dependencies] for the steps parameter.
-func (c *call) parseTask(ctx context.Context, request api.TaskRequest, steps map[string]int) (m submit.Member, err error) {
+// parseTask converts a request to a task, and resolves its dependencies.
+func (c *call) parseTask(ctx context.Context, request api.TaskRequest) (submit.Member, error) {
+	m, _, err := c.parseStep(ctx, request, nil)
+	return m, err
+}
+
+// parseStep is like parseTask for a step of a workflow; see [api.TaskRequest.Dependencies].
+func (c *call) parseStep(ctx context.Context, request api.TaskRequest, steps map[string]int) (m submit.Member, within []task.StepAfter, err error) {
 	if m.Spec, m.Elements, err = request.Spec(); err != nil {
-		return m, invalid(err)
+		return m, nil, invalid(err)
 	}
-	var existing []ops.Dependency
-	if existing, m.After, err = request.Dependencies(steps); err != nil {
-		return m, invalid(err)
+	existing, within, err := request.Dependencies(steps)
+	if err != nil {
+		return m, nil, invalid(err)
 	}
 	m.Spec.After, err = c.resolveDependencies(ctx, existing)
-	return m, err
+	return m, within, err
 }
 
 func (c *call) resolveDependencies(ctx context.Context, deps []ops.Dependency) ([]task.After, error) {
@@ -154,32 +157,6 @@ func (c *call) submitArray(ctx context.Context, key string, spec task.Spec, elem
 	created, err := c.queue.SubmitArray(ctx, spec, elements)
 	_, err = c.submitted([]ops.Ref{created.Ref}, err)
 	return api.NewSelection(created), err
-}
-
-func (c *call) submitWorkflow(ctx context.Context, in api.Submission[api.Workflow]) (api.SubmittedWorkflow, error) {
-	if err := checkBatch(len(in.Body.Tasks)); err != nil {
-		return api.SubmittedWorkflow{}, err
-	}
-	names := slices.Sorted(maps.Keys(in.Body.Tasks))
-	steps := make(map[string]int, len(names))
-	for i, name := range names {
-		steps[name] = i
-	}
-	members := make([]submit.Member, len(names))
-	for i, name := range names {
-		m, err := c.parseTask(ctx, in.Body.Tasks[name], steps)
-		if err != nil {
-			return api.SubmittedWorkflow{}, fmt.Errorf("%.80s: %w", name, err)
-		}
-		m.Name, m.Spec.Name = name, cmp.Or(m.Spec.Name, name)
-		members[i] = m
-	}
-	created, err := c.submitGroup(ctx, cmp.Or(in.Body.Key, in.Key), members)
-	out := api.SubmittedWorkflow{Tasks: make(map[string]ops.Ref, len(names))}
-	for i, ref := range created.Tasks {
-		out.Tasks[names[i]] = ref
-	}
-	return out, err
 }
 
 func (c *call) submitGroup(ctx context.Context, key string, members []submit.Member) (api.Submitted, error) {

@@ -38,12 +38,13 @@ var specFields = map[string]fieldRule{
 	"retries": settable | public, "backoff": settable | public, "retry_on": settable | public, "fail_on": settable | public,
 	"after": settable | public, "array": settable | public, "singleton": settable | public,
 	"on_success": settable, "on_failure": settable,
-	"owner": settable | public, // Submitting overwrites the owner.
+	"workflow": settable | public, // Its content is private; see publicSpec.
+	"owner":    settable | public, // Submitting overwrites the owner.
 
 	"seal": 0, // Submitting sets the seal.
 
 	"control": public, "task": public, "held_with": public, "schedule": public, "retry_of": public,
-	"retry_root": public, "retry_partial": public, "hook_of": public,
+	"retry_root": public, "retry_partial": public, "hook_of": public, "step_of": public, "step": public, "scheduled_at": public,
 }
 
 // specRules holds the JSON name and the rule of each field of [task.Spec], by index.
@@ -65,18 +66,28 @@ type namedRule struct {
 // admitSpec returns an error unless the caller may submit the spec. A task receives the results of
 // its dependencies, so a user's task may depend only on that user's tasks.
 func (c *call) admitSpec(ctx context.Context, spec task.Spec) error {
+	if err := spec.Validate(); err != nil {
+		return invalid(err)
+	}
+	if spec.Workflow != nil {
+		if err := c.admitSteps(ctx, spec.Workflow); err != nil {
+			return err
+		}
+	}
+	return c.admitFields(ctx, spec)
+}
+
+// admitFields implements admitSpec for a spec that has been validated.
+func (c *call) admitFields(ctx context.Context, spec task.Spec) error {
 	v := reflect.ValueOf(spec)
 	for i, rule := range specRules() {
 		if rule.fieldRule&settable == 0 && !v.Field(i).IsZero() {
 			return invalidf("the field %q of a spec cannot be set through the API", rule.name)
 		}
 	}
-	if err := spec.Validate(); err != nil {
-		return invalid(err)
-	}
 	for _, hook := range []*task.Spec{spec.OnSuccess, spec.OnFailure} {
 		if hook != nil {
-			if err := c.admitSpec(ctx, *hook); err != nil {
+			if err := c.admitFields(ctx, *hook); err != nil {
 				return err
 			}
 		}
@@ -154,6 +165,9 @@ func publicSpec(spec task.Spec) task.Spec {
 			v.Field(i).SetZero()
 		}
 	}
+	if spec.Workflow != nil {
+		spec.Workflow = &task.Workflow{}
+	}
 	return spec
 }
 
@@ -164,7 +178,7 @@ func publicAttempt(a task.Attempt) task.Attempt {
 		Worker: a.Worker, Started: a.Started, Ended: a.Ended, Outcome: a.Outcome, Exit: a.Exit, Signal: a.Signal,
 		StdoutBytes: max(a.StdoutBytes, int64(len(a.Stdout))), StderrBytes: max(a.StderrBytes, int64(len(a.Stderr))),
 		ResultBytes: max(a.ResultBytes, len(a.Result)), SkippedFor: a.SkippedFor, Again: a.Again, Charged: a.Charged,
-		Permanent: a.Permanent, Declined: a.Declined, Deaths: a.Deaths, Files: a.Files, Elements: a.Elements,
+		Permanent: a.Permanent, Declined: a.Declined, Deaths: a.Deaths, Files: a.Files, Elements: a.Elements, Steps: a.Steps,
 	}
 	if a.SkippedFor != "" { // The master wrote this text. Other errors can come from a handler.
 		visible.Error = a.Error

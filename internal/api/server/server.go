@@ -94,6 +94,7 @@ func New(cfg Config) (*Server, error) {
 	s.routeTasks()
 	s.routeControl()
 	s.routeRetries()
+	s.routeWorkflows()
 	s.routeOutput()
 	s.routeFiles()
 	s.routeArrays()

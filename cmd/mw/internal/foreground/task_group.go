@@ -44,6 +44,10 @@ type Group struct {
 
 	PassesCode bool // exit with the first failed task's code instead of 1
 
+	// Workflow is optional. If it is set, the group also waits for this workflow, whose state decides
+	// whether skipped tasks count as failures.
+	Workflow ops.Ref
+
 	fetching chan struct{} // semaphore that limits concurrent output downloads
 
 	mu   sync.Mutex // protects the fields below
@@ -167,7 +171,7 @@ func (c *Group) print(ctx context.Context, ref ops.Ref, r submit.Result, turn <-
 		early := &orderedOutput{turn: turn}
 		stdout, stderr = early.writer(stdout), early.writer(stderr)
 		var err error
-		if spec.Array != nil {
+		if spec.Array != nil || len(r.Last.Elements) > 0 { // a fan-out becomes an array after it is submitted
 			p := ElementPrinter{Client: c.client, Elements: ops.Selection{Ref: ref}, Stdout: stdout, Stderr: stderr, Ordered: true}
 			_, err = p.Follow(ctx)
 		} else if err = readOutputs(ctx, c.client, ref, r, stdout, stderr); err == nil && spec.Handler != "" {
@@ -185,6 +189,13 @@ func (c *Group) print(ctx context.Context, ref ops.Ref, r submit.Result, turn <-
 	return err
 }
 
+func errorText(err error) string {
+	if err == nil {
+		return ""
+	}
+	return cmdline.ErrorText(err)
+}
+
 func failureText(r submit.Result) string {
 	if text := r.Explain(); text != "" {
 		return text
@@ -198,6 +209,12 @@ func (c *Group) Wait(ctx context.Context) int {
 	_ = c.group.Wait() // The goroutines always return nil.
 	if c.hide != nil {
 		c.hide()
+	}
+	if c.Workflow.ID != "" && ctx.Err() == nil {
+		r, err := c.client.Wait(ctx, c.Workflow)
+		if c.skipped = r.Status != task.StatusDone; c.skipped && c.code == 0 && ctx.Err() == nil {
+			console.Notef("%s", cmp.Or(errorText(err), failureText(r)))
+		}
 	}
 	sig, ok := errors.AsType[interrupt.Signal](context.Cause(ctx))
 	if !ok && c.skipped {

@@ -204,6 +204,6 @@ func newScheduleJSON(s ops.Schedule) scheduleJSON {
 
 // scheduleFlags returns the flags of "mw submit" that also apply to a recurring task.
 func scheduleFlags() []cli.Flag {
-	excluded := []string{"file", "dry-run", "schema", "array", "ordered", "tag", "max-fails", "detach", "wait-if-full", "follow", "stdin", "name", "key", "key-for", "unique", "at", "in", "after", "after-any", "after-failed"}
+	excluded := []string{"param", "id-only", "each", "each-from", "file", "dry-run", "schema", "array", "ordered", "tag", "max-fails", "detach", "wait-if-full", "follow", "stdin", "name", "key", "key-for", "unique", "at", "in", "after", "after-any", "after-failed"}
 	return slices.DeleteFunc(SubmitCommand().Flags, func(f cli.Flag) bool { return slices.Contains(excluded, f.Names()[0]) })
 }

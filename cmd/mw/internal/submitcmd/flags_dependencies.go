@@ -14,7 +14,8 @@ import (
 var dependencyConditions = []struct {
 	flag string
 	ends task.Ending
-}{{"after", task.IfDone}, {"after-any", task.IfAny}, {"after-failed", task.IfFailed}}
+	each task.Each
+}{{"after", task.IfDone, ""}, {"after-any", task.IfAny, ""}, {"after-failed", task.IfFailed, ""}, {"each-from", task.IfDone, task.EachItem}}
 
 func dependencyFlags() []cli.Flag {
 	const category = "Dependencies"
@@ -30,7 +31,7 @@ func dependencyFlags() []cli.Flag {
 func parseDependencies(c *cli.Context) (all []ops.Dependency, err error) {
 	for _, f := range dependencyConditions {
 		for _, text := range c.StringSlice(f.flag) {
-			e := ops.Dependency{Source: "--" + f.flag, After: task.After{If: f.ends}}
+			e := ops.Dependency{Source: "--" + f.flag, After: task.After{If: f.ends, Each: f.each}}
 			switch kind, value, _ := strings.Cut(text, "="); {
 			case value != "" && kind == "key":
 				e.Key = value

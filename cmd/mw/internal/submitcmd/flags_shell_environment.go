@@ -118,7 +118,7 @@ func warnUnsentVariables(c *cli.Context, spec task.Spec) {
 		for _, name := range shellsyntax.Inputs(s.Shell) {
 			_, sent := givenVariables(s)[name]
 			switch {
-			case sent, os.Getenv(name) == "", sessionVars().MatchString(name), slices.Contains([]string{"PATH", "LANG", "TRACEPARENT"}, name):
+			case sent, isParam(c, name), os.Getenv(name) == "", sessionVars().MatchString(name), slices.Contains([]string{"PATH", "LANG", "TRACEPARENT"}, name):
 			case s != &spec:
 				noteOnce("warning: $%s is set in this shell, but hooks do not inherit it; write its value into the hook", name)
 			case !isEach(c) && c.String("export") == "": // Otherwise, readExport has named what it withheld.

@@ -89,6 +89,8 @@ immediately, as sbatch does.
 --file submits a workflow: a set of tasks with dependencies (a DAG). Either all
 tasks are submitted or none. --dry-run shows the file format. The exit code
 comes from the first task that fails. --detach prints each task's ID and name.
+--name, --key, --unique, --after, --at, --in and hooks apply to the workflow as
+a whole.
 
 Ctrl-C cancels the task, waits for the command to stop, and exits 130. A second
 Ctrl-C exits without waiting. If --unique matched an existing task, Ctrl-C exits
@@ -123,6 +125,8 @@ func submitTask(c *cli.Context) error {
 		return err
 	case c.IsSet("file"):
 		return submitFile(c)
+	case isTyped(c, "param") || isTyped(c, "id-only"):
+		return cmdline.Usagef(c, "--param and --id-only require --file")
 	case c.IsSet("script") && script == nil:
 		return submitScript(c)
 	}
@@ -197,6 +201,10 @@ func submitTask(c *cli.Context) error {
 			noteStart(spec)
 		}
 		return foreground.Detach(c, canceller.Task)
+	}
+	if spec.AwaitsItems() {
+		signal.Stop(signals) // The first signal cancels ctx; the second kills the process.
+		return attachAll(ctx, client, []task.Step{{Name: cmp.Or(spec.Name, spec.Shell, programOf(spec)), Spec: spec}}, ops.WorkflowRef{Steps: []ops.Ref{canceller.Task}})
 	}
 	return attachSubmitted(ctx, signals, canceller, spec, c.Bool("follow"))
 }

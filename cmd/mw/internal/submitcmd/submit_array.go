@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -27,7 +28,7 @@ const arrayCategory = "Job arrays"
 func arrayFlags() []cli.Flag {
 	return append([]cli.Flag{
 		&cli.StringFlag{Category: arrayCategory, Name: "array", Usage: "submit a job array with one element for each of the `NUMBERS`, such as 1-1000, 0-99:10 (step 10), 1,5,9-12 or 1-1000%8 (8 at a time); the number replaces {} and is set in MW_INDEX"},
-	}, elementFlags()...)
+	}, slices.Concat(fanOutFlags(), elementFlags())...)
 }
 
 // elementFlags returns the flags that control the output and failure handling of array elements.
@@ -41,6 +42,9 @@ func elementFlags() []cli.Flag {
 
 // readArray parses --array into spec and returns the selected elements.
 func readArray(c *cli.Context, spec *task.Spec) (e submit.Elements, err error) {
+	if isFanOut(c) {
+		return readFanOut(c, spec)
+	}
 	if !c.IsSet("array") {
 		for _, f := range elementFlags() {
 			if name := f.Names()[0]; c.IsSet(name) && os.Getenv("MW_SUBMIT_"+cmdline.EnvName(name)) == "" {

@@ -17,12 +17,13 @@ import (
 
 // invocationFlags lists the flags that control "mw submit" itself rather than the task. They have
 // no workflow file field.
-var invocationFlags = []string{"detach", "wait-if-full", "follow", "ordered", "tag", "script", "file", "dry-run", "schema"}
+var invocationFlags = []string{"detach", "wait-if-full", "follow", "ordered", "tag", "script", "file", "param", "id-only", "dry-run", "schema"}
 
 // fieldKinds lists the workflow file fields whose value syntax differs from the corresponding flag.
 var fieldKinds = map[string]taskfile.Kind{
 	"env": taskfile.Pairs, "secret": taskfile.Pairs, "need": taskfile.Pairs, "on": taskfile.Pairs,
 	"after": taskfile.Tasks, "after-any": taskfile.Tasks, "after-failed": taskfile.Tasks,
+	"each": taskfile.List, "each-from": taskfile.Tasks,
 	"array": taskfile.List, "retry-on": taskfile.List, "fail-on": taskfile.List, // comma-separated in the flag
 	"stdin": taskfile.Text, // The field holds the input text, whereas the --stdin flag is a boolean.
 }
@@ -40,7 +41,7 @@ var (
 
 // taskFormat returns the fields that a task in a workflow file can have.
 func taskFormat() taskfile.Format {
-	format := taskfile.Format{Nearest: cmdline.ClosestName}
+	format := taskfile.Format{Nearest: cmdline.ClosestName, TopLevel: topLevelFields}
 	for _, f := range newSubmitCommand().Flags {
 		name := f.Names()[0]
 		// Skip one-letter flags. They are the short aliases of repeatable flags, which package cmdline

@@ -2,7 +2,6 @@ package submitcmd
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +18,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/internal/lazyregexp"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/workflow"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/taskfile"
@@ -30,55 +30,25 @@ func fileFlags() []cli.Flag {
 	const category = "Workflows"
 	return []cli.Flag{
 		&cli.StringFlag{Category: category, Name: "file", Usage: "submit the workflow in `FILE` (YAML or JSON) atomically, either all tasks or none; - reads stdin"},
+		&cli.StringSliceFlag{Category: category, Name: "param", KeepSpace: true, Usage: "set the workflow parameter `K=V`, which every step receives as an environment variable; repeatable"},
+		&cli.BoolFlag{Category: category, Name: "id-only", Usage: "with --file, print only the workflow's ID and exit without waiting"},
 		&cli.BoolFlag{Category: category, Name: "dry-run", Usage: "print the tasks as a workflow file instead of submitting them"},
 		&cli.BoolFlag{Category: category, Name: "schema", Usage: "print the JSON Schema of workflow files, for use in editors"},
 	}
 }
 
-// flagsAllowedWithFile lists the non-global flags that can be combined with --file.
-var flagsAllowedWithFile = []string{"file", "key", "detach", "wait-if-full", "dry-run"}
-
-// submitFile submits the tasks of a workflow file and, unless --detach is given, waits for them in
-// the foreground.
+// submitFile submits the workflow in a file and, unless --detach is given, waits for it in the
+// foreground.
 func submitFile(c *cli.Context) error {
-	if c.Args().Present() {
-		return cmdline.Usagef(c, "unexpected argument %q: with --file, the commands come from the workflow file", console.Abbreviate(c.Args().First(), 60))
+	if err := checkFlagsWithFile(c, "file", "param", "id-only", "key", "detach", "dry-run", "wait-if-full"); err != nil {
+		return err
 	}
-	for _, f := range c.Command.Flags {
-		name := f.Names()[0]
-		if !c.IsSet(name) || cmdline.IsGlobal(f) || slices.Contains(flagsAllowedWithFile, name) || os.Getenv("MW_SUBMIT_"+cmdline.EnvName(name)) != "" {
-			continue
-		}
-		if slices.Contains(invocationFlags, name) {
-			return cmdline.Usagef(c, "--%s cannot be used with --file", name)
-		}
-		return cmdline.Usagef(c, "--%s cannot be used with --file; set it in the workflow file, on a task or under defaults", name)
-	}
-	name, format := c.String("file"), taskFormat()
-	file, err := readFile(c, format, name)
+	w, err := readWorkflow(c)
 	if err != nil {
 		return err
 	}
-	isDry := c.Bool("dry-run")
-	members := make([]submit.Member, len(file.Tasks))
-	// This map holds, by index, the parsed flags of each task that depends on tasks already in the
-	// queue.
-	waiting := make(map[int]*cli.Context)
-	for i, t := range file.Tasks {
-		parsed, err := parseTask(c, t)
-		if err != nil {
-			return fileError(c, name, t, err)
-		}
-		if isDry {
-			file.Tasks[i] = parsed.resolved(format, t.Name)
-			file.Tasks[i].After = t.After
-		}
-		if members[i] = parsed.member(); slices.ContainsFunc(t.Values, func(v taskfile.Value) bool { return fieldKinds[v.Field] == taskfile.Tasks }) {
-			waiting[i] = parsed.flags
-		}
-	}
-	if file.Key = cmp.Or(c.String("key"), file.Key); isDry {
-		return printFile(c, format, file)
+	if c.Bool("dry-run") {
+		return w.print(c)
 	}
 	signals, stop := foreground.NotifySignals(c)
 	defer stop()
@@ -87,24 +57,45 @@ func submitFile(c *cli.Context) error {
 		return err
 	}
 	defer client.Close()
-	for i, flags := range waiting {
-		if err := resolveDependencies(flags, client, &members[i].Spec); err != nil {
-			return fileError(c, name, file.Tasks[i], err)
+	if err := w.resolveDependencies(c, client); err != nil {
+		return err
+	}
+	if c.Bool("id-only") { // An older master cannot provide an ID.
+		w.spec = w.spec.WithRequires()
+	}
+	ref, err := client.SubmitWorkflow(c.Context, w.spec)
+	if err != nil {
+		return withWorkflowHint(c, w.file.Key, err)
+	}
+	plan := w.spec.Workflow.Plan
+	if ref.Joined && w.spec.Unique {
+		console.Notef("%s with this key is still %s; nothing new was submitted", ref.ID, activity(c.Context, client, ref.ID))
+		if plan, ref.Steps, err = joinedSteps(c.Context, client, ref.ID); err != nil {
+			return err
 		}
 	}
-	refs, err := client.SubmitTogether(c.Context, file.Key, members)
-	if err != nil {
-		return withWorkflowHint(c, file.Key, err)
-	}
-	if c.Bool("detach") {
-		return detachAll(c, file, refs)
-	}
-	if ref := refs[0]; len(refs) == 1 && members[0].Spec.Array == nil {
-		canceller := &foreground.Canceller{Client: client, Task: ref, Joined: ref.Joined && members[0].Spec.Unique}
-		return attachSubmitted(c.Context, signals, canceller, members[0].Spec, false)
+	switch {
+	case c.Bool("id-only"):
+		return foreground.Detach(c, ref.Ref)
+	case c.Bool("detach"):
+		return detachAll(c, plan, ref)
+	case len(plan) == 1 && plan[0].Spec.Array == nil && !plan[0].Spec.AwaitsItems():
+		canceller := &foreground.Canceller{Client: client, Task: ref.Steps[0], Joined: ref.Steps[0].Joined && plan[0].Spec.Unique}
+		return attachSubmitted(c.Context, signals, canceller, plan[0].Spec, false)
 	}
 	signal.Stop(signals) // The first signal cancels c.Context; the second kills the process.
-	return attachAll(c.Context, client, members, refs)
+	return attachAll(c.Context, client, plan, ref)
+}
+
+// joinedSteps returns the steps of a workflow that --unique has matched. They are marked as unique, so
+// that a signal does not cancel them.
+func joinedSteps(ctx context.Context, client ops.Queue, id task.ID) (plan []task.Step, refs []ops.Ref, err error) {
+	steps, err := client.Steps(ctx, id)
+	for _, s := range steps {
+		s.Task.Spec.Unique = true
+		plan, refs = append(plan, task.Step{Name: s.Name, Spec: s.Task.Spec}), append(refs, ops.Ref{ID: s.Task.ID, Joined: true})
+	}
+	return plan, refs, err
 }
 
 // readFile reads and parses a workflow file. The name "-" means stdin.
@@ -159,7 +150,7 @@ func parseTask(c *cli.Context, t taskfile.Task) (fileTask, error) {
 		case v.Field == "stdin":
 			stdin = task.Stdin(v.Texts[0])
 			continue
-		case fieldKinds[v.Field] == taskfile.List:
+		case fieldKinds[v.Field] == taskfile.List && v.Field != "each":
 			v.Texts = []string{strings.Join(v.Texts, ",")}
 		}
 		given = append(given, v)
@@ -194,17 +185,21 @@ func parseTask(c *cli.Context, t taskfile.Task) (fileTask, error) {
 	return ft, err
 }
 
-// member returns the task as a member of an atomic group submit.
-func (t fileTask) member() submit.Member {
-	m := submit.Member{Name: t.Name, Spec: t.spec, Elements: t.elements}
+// step returns the task as a step of a workflow's plan.
+func (t fileTask) step() task.Step {
+	s := task.Step{Name: t.Name, Spec: t.spec, Values: t.elements.Values, Chosen: workflow.Chosen(t.elements.Chosen)}
 	for _, l := range t.After {
 		for _, f := range dependencyConditions {
 			if f.flag == l.Field {
-				m.After = append(m.After, submit.MemberAfter{Member: l.Task, If: f.ends})
+				s.After = append(s.After, task.StepAfter{Step: l.Task, If: f.ends, Each: f.each})
 			}
 		}
 	}
-	return m
+	// A placeholder stands for an existing task until its reference is resolved, so that the plan is valid.
+	if _, ok := t.Value("each-from"); ok {
+		s.Spec.After = []task.After{{Task: task.Seq(0).TaskID(), Each: task.EachItem}}
+	}
+	return s
 }
 
 var flagInText = lazyregexp.New(`--([a-z][a-z-]+)`)
@@ -243,10 +238,14 @@ func withWorkflowHint(c *cli.Context, key string, err error) error {
 }
 
 // detachAll prints the ID and name of each submitted task, for --detach.
-func detachAll(c *cli.Context, file *taskfile.File, refs []ops.Ref) error {
+func detachAll(c *cli.Context, plan []task.Step, w ops.WorkflowRef) error {
 	defer console.IgnoreBrokenPipe()()
+	refs := w.Steps
+	if w.ID != "" {
+		console.Notef("workflow %s", w.ID)
+	}
 	for i, ref := range refs {
-		if _, err := fmt.Fprintln(c.App.Writer, ref.ID, file.Tasks[i].Name); err != nil {
+		if _, err := fmt.Fprintln(c.App.Writer, ref.ID, plan[i].Name); err != nil {
 			return cmdline.WithHint(err, "all %d tasks were submitted and will run; \"mw ps\" lists them", len(refs))
 		}
 	}
@@ -260,14 +259,15 @@ func detachAll(c *cli.Context, file *taskfile.File, refs []ops.Ref) error {
 // attachAll waits for a workflow's tasks in the foreground and prints each task's output when the
 // task finishes. The exit code comes from the first task that fails. A signal cancels ctx, and with
 // it the tasks.
-func attachAll(ctx context.Context, client ops.Queue, members []submit.Member, refs []ops.Ref) error {
+func attachAll(ctx context.Context, client ops.Queue, plan []task.Step, w ops.WorkflowRef) error {
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	defer console.IgnoreBrokenPipe()()
 	all := foreground.NewGroup(client, end)
-	all.PassesCode = true
+	all.PassesCode, all.Workflow = true, w.Ref
+	refs := w.Steps
 	for i, ref := range refs {
-		if !ref.Joined || !members[i].Spec.Unique { // If --unique matched an existing task, a signal must not cancel that task.
+		if !ref.Joined || !plan[i].Spec.Unique { // If --unique matched an existing task, a signal must not cancel that task.
 			all.Expect(ref)
 		}
 	}
@@ -279,10 +279,10 @@ func attachAll(ctx context.Context, client ops.Queue, members []submit.Member, r
 	ended := make([]<-chan struct{}, len(refs))
 	for _, i := range order {
 		var before []<-chan struct{}
-		for _, a := range members[i].After {
-			before = append(before, ended[a.Member])
+		for _, a := range plan[i].After {
+			before = append(before, ended[a.Step])
 		}
-		ended[i] = all.Attach(ctx, refs[i], members[i].Spec, members[i].Name, before...)
+		ended[i] = all.Attach(ctx, refs[i], plan[i].Spec, plan[i].Name, before...)
 	}
 	return cmdline.Exit(all.Wait(ctx))
 }

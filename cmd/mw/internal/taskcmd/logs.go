@@ -37,7 +37,7 @@ the task. If part of the output is no longer available, mw logs reports that on
 stderr and exits 125.
 
 With a filter, the outputs of all matching tasks are printed, oldest first. Each
-is preceded by the task's ID on stderr.
+is preceded by the task's ID on stderr. A workflow's steps are printed likewise.
 
 Examples:
    mw logs 42
@@ -96,6 +96,9 @@ func showLogs(c *cli.Context, client ops.Queue, id task.ID, out *logOutput) erro
 	if s, err := client.Select(c.Context, id); err == nil {
 		return elementSelection{s, client}.logs(c, out)
 	} else if !errors.Is(err, submit.ErrNoArray) && !errors.Is(err, submit.ErrNoTask) {
+		return err
+	}
+	if handled, err := showManagedLogs(c, client, id, out); handled || err != nil {
 		return err
 	}
 	if c.Bool("tag") {

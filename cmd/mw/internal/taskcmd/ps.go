@@ -92,7 +92,7 @@ Examples:
 			if err := cmdline.CheckOutput(c); err != nil {
 				return err
 			}
-			q.NoControl = cmdline.IsTableOutput(c) && !c.Bool("control")
+			q.NoControl, q.Workflows = cmdline.IsTableOutput(c) && !c.Bool("control"), true
 			client, err := connect.OpenClient(c)
 			if err != nil {
 				return err

@@ -35,6 +35,9 @@ For each attempt, it shows the worker, duration and outcome. The last attempt
 may still be running or waiting for a free slot. ID is 42, task-0000000042 or
 key=K.
 
+For a workflow, it lists the steps with their states and durations. ID/STEP, as
+in 42/load, names one step. Other commands accept this form too.
+
 For a job array, it shows how many elements are done, failed, running and left.
 It also lists the most common failures (up to 100), grouped by exit code and
 last line of stderr. Lines that differ only in numbers form one group, shown
@@ -92,15 +95,22 @@ func showStatus(c *cli.Context, client ops.Queue, selected selection, id task.ID
 	if err != nil {
 		return err
 	}
+	steps, err := stepsOf(c, client, t.Task)
+	if err != nil {
+		return err
+	}
 	switch cmdline.Global(c, "output") {
 	case "json", "jsonl":
-		return json.NewEncoder(c.App.Writer).Encode(statusJSON{view.NewTaskJSON(t.Task, c.Bool("env")), t.Runs, t.Current, failures, mainReason(t), t.Hook, hookState(t)})
+		return json.NewEncoder(c.App.Writer).Encode(statusJSON{view.NewTaskJSON(t.Task, c.Bool("env")), t.Runs, t.Current, failures, mainReason(t), t.Hook, hookState(t), newStepsJSON(steps, c.Bool("env"))})
 	case "id":
 		_, err := fmt.Fprintln(c.App.Writer, t.ID)
 		return err
 	}
-	if err := printStatus(c.App.Writer, t, c.Bool("env")); err != nil || failures == nil {
+	if err := printStatus(c.App.Writer, t, c.Bool("env")); err != nil {
 		return err
+	}
+	if failures == nil {
+		return printSteps(c.App.Writer, steps)
 	}
 	return printElementFailures(c, id, failures)
 }
@@ -126,10 +136,13 @@ func openTasks(c *cli.Context, n int) ([]task.ID, ops.Queue, error) {
 	}
 	for i, id := range ids {
 		if key, ok := strings.CutPrefix(string(id), keyPrefix); ok {
-			if ids[i], err = client.TaskWithKey(c.Context, key); err != nil {
-				client.Close()
-				return nil, nil, err
-			}
+			ids[i], err = client.TaskWithKey(c.Context, key)
+		} else if workflow, step, ok := cutStep(string(id)); ok {
+			ids[i], err = ops.FindStep(c.Context, client, workflow, step)
+		}
+		if err != nil {
+			client.Close()
+			return nil, nil, err
 		}
 	}
 	return ids, client, nil
@@ -139,7 +152,7 @@ func openTasks(c *cli.Context, n int) ([]task.ID, ops.Queue, error) {
 const keyPrefix = "key="
 
 // taskIDs parses the arguments as task IDs. It requires at least one, and at most n unless n is 0.
-// Arguments of the form key=K are returned unresolved.
+// Arguments of the form key=K or ID/STEP are returned unresolved.
 func taskIDs(c *cli.Context, n int) ([]task.ID, error) {
 	args := c.Args().Slice()
 	late := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") })
@@ -153,7 +166,7 @@ func taskIDs(c *cli.Context, n int) ([]task.ID, error) {
 	}
 	ids := make([]task.ID, len(args))
 	for i, arg := range args {
-		if len(arg) > len(keyPrefix) && strings.HasPrefix(arg, keyPrefix) {
+		if _, _, isStep := cutStep(arg); isStep || len(arg) > len(keyPrefix) && strings.HasPrefix(arg, keyPrefix) {
 			ids[i] = task.ID(arg)
 			continue
 		}
@@ -210,7 +223,12 @@ func printStatus(w io.Writer, t ops.Details, env bool) error {
 	}
 	field("after", console.Abbreviate(view.DependenciesText(t.Spec.After), 400))
 	field("owner", console.Abbreviate(t.Owner, 70))
+	if w := t.Spec.Workflow; w != nil {
+		field("params", console.Abbreviate(console.FormatPairs(w.Params), 400))
+	}
+	field("step", stepText(t.Spec))
 	field("schedule", t.Spec.Schedule)
+	field("scheduled", timestampText(t.Spec.ScheduledAt))
 	field("queue", t.Spec.Queue)
 	field("needs", console.Abbreviate(t.Spec.Needs.String(), 400))
 	field("on", console.Abbreviate(console.FormatPairs(t.Spec.On), 400))
@@ -312,6 +330,8 @@ type statusJSON struct {
 	Hook task.ID `json:"hook,omitempty"` // hook task submitted when this task finished
 
 	HookState string `json:"hook_state,omitempty"`
+
+	Steps []stepJSON `json:"steps,omitempty"` // a workflow's steps
 }
 
 // printScript prints the script that was submitted with --script.

@@ -81,7 +81,10 @@ type selection struct {
 // array elements, run calls onElements once per array. Otherwise it calls onTasks once. onElements
 // may be nil.
 func (s selector) run(c *cli.Context, onElements func(elementSelection) error, onTasks func(ops.Queue, selection) error) error {
-	if onElements != nil && slices.ContainsFunc(c.Args().Slice(), array.IsSelection) {
+	if onElements != nil && slices.ContainsFunc(c.Args().Slice(), func(arg string) bool {
+		_, _, isStep := cutStep(arg)
+		return array.IsSelection(arg) && !isStep
+	}) {
 		return forElements(c, onElements)
 	}
 	selected, client, err := s.open(c)

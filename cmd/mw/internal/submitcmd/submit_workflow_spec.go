@@ -1,0 +1,210 @@
+package submitcmd
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/workflow"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/taskfile"
+	"github.com/urfave/cli/v2"
+)
+
+var (
+	// topLevelFields lists the task fields that a workflow file can also set for the whole workflow.
+	topLevelFields = []string{"name", "unique", "on-failure", "on-success"}
+
+	// workflowFlags lists the task flags that apply to the whole workflow if they accompany --file.
+	workflowFlags = append([]string{"after", "after-any", "after-failed", "at", "in"}, topLevelFields...)
+)
+
+// A workflowFile is a parsed workflow file, combined with the flags of the command line.
+type workflowFile struct {
+	name  string
+	file  *taskfile.File
+	tasks []fileTask
+	spec  task.Spec    // has a plan, but no dependencies on existing tasks yet
+	flags *cli.Context // the flags that apply to the whole workflow
+}
+
+// isTyped reports whether a flag is on the command line, as opposed to set by its environment variable.
+func isTyped(c *cli.Context, name string) bool {
+	variable := "MW_" + cmdline.EnvName(strings.ReplaceAll(strings.TrimPrefix(c.Command.HelpName, "mw "), " ", "-")+"-"+name)
+	return c.IsSet(name) && os.Getenv(variable) == ""
+}
+
+// checkFlagsWithFile rejects the arguments and flags that --file excludes. The allowed parameter lists
+// the flags that the command accepts in addition to workflowFlags.
+func checkFlagsWithFile(c *cli.Context, allowed ...string) error {
+	if c.Args().Present() {
+		return cmdline.Usagef(c, "unexpected argument %.60q: with --file, the commands come from the workflow file", c.Args().First())
+	}
+	for _, f := range c.Command.Flags {
+		switch name := f.Names()[0]; {
+		case !isTyped(c, name) || cmdline.IsGlobal(f) || slices.Contains(allowed, name) || slices.Contains(workflowFlags, name):
+		case slices.Contains(invocationFlags, name):
+			return cmdline.Usagef(c, "--%s cannot be used with --file", name)
+		default:
+			return cmdline.Usagef(c, "--%s cannot be used with --file; set it in the workflow file, on a task or under defaults", name)
+		}
+	}
+	return nil
+}
+
+// readWorkflow reads the file that --file names.
+func readWorkflow(c *cli.Context) (*workflowFile, error) {
+	w, format := &workflowFile{name: c.String("file")}, taskFormat()
+	var err error
+	if w.file, err = readFile(c, format, w.name); err != nil {
+		return nil, err
+	}
+	params, err := readParams(c, w.file)
+	if err != nil {
+		return nil, err
+	}
+	c.Context = context.WithValue(c.Context, paramsKey{}, params)
+	plan := make([]task.Step, len(w.file.Tasks))
+	for i, t := range w.file.Tasks {
+		parsed, err := parseTask(c, t)
+		if err != nil {
+			return nil, fileError(c, w.name, t, err)
+		}
+		w.tasks, plan[i] = append(w.tasks, parsed), parsed.step()
+	}
+	w.spec.Workflow = &task.Workflow{Params: params, Plan: plan}
+	if err := w.readOptions(c, format); err != nil {
+		return nil, err
+	}
+	if err := w.spec.Validate(); err != nil {
+		return nil, cmdline.Usagef(c, "%s: %s", w.name, strings.ReplaceAll(err.Error(), "task: spec: ", ""))
+	}
+	return w, nil
+}
+
+// readOptions stores the settings of the whole workflow in w.spec. A flag overrides the file's field.
+func (w *workflowFile) readOptions(c *cli.Context, format taskfile.Format) (err error) {
+	values := slices.DeleteFunc(flagValues(c, format), func(v taskfile.Value) bool {
+		return !slices.Contains(workflowFlags, v.Field) || !isTyped(c, v.Field)
+	})
+	has := func(field string) bool {
+		return slices.ContainsFunc(values, func(v taskfile.Value) bool { return v.Field == field })
+	}
+	for _, v := range w.file.Values {
+		if !has(v.Field) {
+			values = append(values, v)
+		}
+	}
+	if w.flags, err = withFlags(c, values); err != nil {
+		return err
+	}
+	given, err := parseSpecArgs(w.flags, []string{"", "true"}, []string{"true"})
+	if err != nil {
+		return err
+	}
+	// Copy only what was given. An environment variable such as MW_SUBMIT_NAME applies to the steps.
+	s := &w.spec
+	w.file.Values, w.file.Key = values, cmp.Or(c.String("key"), w.file.Key)
+	if s.Key = w.file.Key; w.name != fromStdin {
+		s.Name = strings.ToValidUTF8(filepath.Base(w.name), "?")
+	}
+	for _, v := range values {
+		switch v.Field {
+		case "name":
+			s.Name = given.Name
+		case "unique":
+			if s.Key != "" {
+				return cmdline.Usagef(c, "give the workflow a key or a unique key, not both")
+			}
+			s.Key, s.Unique = given.Key, true
+		case "on-failure":
+			s.OnFailure = given.OnFailure
+		case "on-success":
+			s.OnSuccess = given.OnSuccess
+		case "at", "in":
+			s.At, s.Delay = given.At, given.Delay
+		}
+	}
+	w.spec = workflow.PrepareHooks(w.spec)
+	return nil
+}
+
+// paramsKey is the context key for the parameters of the workflow that is being parsed.
+type paramsKey struct{}
+
+// isParam reports whether a workflow parameter provides the environment variable.
+func isParam(c *cli.Context, name string) bool {
+	params, _ := c.Context.Value(paramsKey{}).(map[string]string)
+	_, ok := params[name]
+	return ok
+}
+
+// readParams combines the file's parameters with the --param flags, and stores the result in the file.
+// If the file declares parameters, it rejects any other.
+func readParams(c *cli.Context, file *taskfile.File) (map[string]string, error) {
+	params, declared := make(map[string]string), make(map[string]bool)
+	for _, pair := range file.Params {
+		name, value, hasDefault := strings.Cut(pair, "=")
+		if declared[name] = true; hasDefault {
+			params[name] = value
+		}
+	}
+	for _, pair := range c.StringSlice("param") {
+		name, value, ok := strings.Cut(pair, "=")
+		switch {
+		case !ok:
+			return nil, cmdline.Usagef(c, "--param: got %.60q, want NAME=VALUE", pair)
+		case len(declared) > 0 && !declared[name]:
+			return nil, cmdline.Usagef(c, "--param: the workflow has no parameter %.60q; it has %s", name, strings.Join(slices.Sorted(maps.Keys(declared)), ", "))
+		}
+		params[name] = value
+	}
+	for _, name := range slices.Sorted(maps.Keys(declared)) {
+		if _, ok := params[name]; !ok {
+			return nil, cmdline.Usagef(c, "the parameter %s has no default: pass --param %[1]s=VALUE", name)
+		}
+	}
+	file.Params = nil
+	for _, name := range slices.Sorted(maps.Keys(params)) {
+		file.Params = append(file.Params, name+"="+params[name])
+	}
+	return params, nil
+}
+
+// hasDependencies reports whether the values name tasks that already exist.
+func hasDependencies(values []taskfile.Value) bool {
+	return slices.ContainsFunc(values, func(v taskfile.Value) bool { return fieldKinds[v.Field] == taskfile.Tasks })
+}
+
+// resolveDependencies adds the dependencies on existing tasks to the workflow and its steps.
+func (w *workflowFile) resolveDependencies(c *cli.Context, client ops.Queue) error {
+	for i, t := range w.tasks {
+		if !hasDependencies(t.Values) {
+			continue
+		}
+		if err := resolveDependencies(t.flags, client, &w.spec.Workflow.Plan[i].Spec); err != nil {
+			return fileError(c, w.name, t.Task, err)
+		}
+	}
+	if !hasDependencies(w.file.Values) {
+		return nil
+	}
+	return resolveDependencies(w.flags, client, &w.spec)
+}
+
+// print implements --dry-run.
+func (w *workflowFile) print(c *cli.Context) error {
+	format := taskFormat()
+	for i, t := range w.tasks {
+		w.file.Tasks[i] = t.resolved(format, t.Name)
+		w.file.Tasks[i].After = t.After
+	}
+	w.file.Values = slices.DeleteFunc(w.file.Values, func(v taskfile.Value) bool { return !slices.Contains(topLevelFields, v.Field) })
+	return printFile(c, format, w.file)
+}

@@ -1,0 +1,164 @@
+package taskcmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
+	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/urfave/cli/v2"
+)
+
+// cutStep parses an argument of the form ID/STEP.
+func cutStep(arg string) (workflow task.ID, step string, ok bool) {
+	number, step, _ := strings.Cut(arg, "/")
+	workflow, err := task.ParseID(number)
+	return workflow, step, err == nil && step != "" && !strings.HasPrefix(arg, "-")
+}
+
+// stepsOf returns the steps of t, or nil if t is not a workflow.
+func stepsOf(c *cli.Context, client ops.Queue, t ops.Task) ([]ops.Step, error) {
+	if t.Spec.Workflow == nil {
+		return nil, nil
+	}
+	return client.Steps(c.Context, t.ID)
+}
+
+// stepText names the workflow and step that a task belongs to, or returns "".
+func stepText(spec task.Spec) string {
+	if spec.StepOf == "" {
+		return ""
+	}
+	return fmt.Sprintf("%s of workflow %s", spec.Step, spec.StepOf)
+}
+
+// stepJSON is the JSON output for a workflow's step.
+type stepJSON struct {
+	Name string `json:"name"`
+	view.TaskJSON
+	Reused bool          `json:"reused,omitempty"`
+	Took   task.Duration `json:"took,omitzero"`
+}
+
+func newStepsJSON(steps []ops.Step, env bool) (all []stepJSON) {
+	for _, s := range steps {
+		all = append(all, stepJSON{s.Name, view.NewTaskJSON(s.Task, env), s.Reused, s.Took})
+	}
+	return all
+}
+
+// maxStepRows is the number of steps that the table of "mw status" shows.
+const maxStepRows = 100
+
+// printSteps prints a table of a workflow's steps. If there are too many, it prefers the steps that
+// are running or have failed.
+func printSteps(w io.Writer, steps []ops.Step) error {
+	if len(steps) == 0 {
+		return nil
+	}
+	rows := slices.Clone(steps)
+	if len(rows) > maxStepRows {
+		rank := map[ops.Group]int{ops.GroupFailed: -3, ops.GroupActive: -2, ops.GroupWaiting: -1}
+		slices.SortStableFunc(rows, func(a, b ops.Step) int { return rank[a.Task.Group] - rank[b.Task.Group] })
+		rows = rows[:maxStepRows]
+		defer console.Notef("%d of %d steps listed; -o json lists all", len(rows), len(steps))
+	}
+	tw, now := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0), time.Now()
+	fmt.Fprintln(tw, "\nSTEP\tID\tSTATE\tTOOK\tDETAILS")
+	for _, s := range rows {
+		took := "-"
+		if s.Took > 0 {
+			took = console.FormatDuration(time.Duration(s.Took))
+		}
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\n", console.Sanitize(console.Abbreviate(s.Name, 40)), s.Task.ID.Short(),
+			console.Sanitize(console.Abbreviate(view.StateText(s.Task, now), 20)), took, console.Sanitize(stepDetails(s)))
+	}
+	return tw.Flush()
+}
+
+func stepDetails(s ops.Step) string {
+	var parts []string
+	switch t := s.Task; {
+	case t.Last.SkippedFor != "":
+		parts = append(parts, "because of "+t.Last.SkippedFor.Short())
+	case view.ElementsText(t) != "":
+		parts = append(parts, view.ElementsText(t))
+	case t.Last.Error+t.Last.Warning != "":
+		parts = append(parts, console.Abbreviate(t.Last.Error+t.Last.Warning, 80))
+	case t.Exit != nil && *t.Exit != 0:
+		parts = append(parts, "exit code "+view.ExitText(t.Exit))
+	}
+	if s.Reused {
+		parts = append(parts, "reused")
+	}
+	if len(parts) == 0 {
+		return "-"
+	}
+	return strings.Join(parts, "; ")
+}
+
+// stepPollInterval is how often "mw logs --follow" checks whether the master has created a workflow's
+// steps or a fan-out's elements.
+const stepPollInterval = 250 * time.Millisecond
+
+// showManagedLogs prints the output of a workflow or of a fan-out that has no elements yet. It returns
+// false for any other task.
+func showManagedLogs(c *cli.Context, client ops.Queue, id task.ID, out *logOutput) (handled bool, err error) {
+	for waited := false; ; waited = true {
+		found, err := client.Lookup(c.Context, []task.ID{id})
+		if err != nil || len(found) == 0 {
+			return false, err
+		}
+		t := found[0]
+		steps, err := stepsOf(c, client, t)
+		switch {
+		case err != nil:
+			return true, err
+		case len(steps) > 0:
+			return true, showStepLogs(c, client, steps, out)
+		case t.Spec.Array != nil && waited:
+			return true, showLogs(c, client, id, out)
+		case t.Spec.Workflow != nil && t.Group == ops.GroupDone:
+			return true, fmt.Errorf("the history has not kept the list of steps of %s: %w", id, submit.ErrNoTask)
+		case t.Spec.Workflow == nil && !t.Spec.AwaitsItems() || !t.Ended.IsZero() || !c.Bool("follow"):
+			return false, nil
+		case !interrupt.Sleep(c.Context, stepPollInterval):
+			return true, c.Context.Err()
+		}
+	}
+}
+
+// showStepLogs prints the output of each step that has started. With --follow, it waits for each step
+// in turn.
+func showStepLogs(c *cli.Context, client ops.Queue, steps []ops.Step, out *logOutput) error {
+	code := 0
+	for _, s := range steps {
+		t := s.Task
+		hasRun := t.Attempts > 0 && t.Last.SkippedFor == "" || t.Group == ops.GroupActive || t.Elements != nil || t.State == ops.StateDeleted
+		if !hasRun && (!c.Bool("follow") || !t.Ended.IsZero()) {
+			continue
+		}
+		console.Notef("output of step %s (%s):", s.Name, t.ID.Short())
+		err := showLogs(c, client, t.ID, out)
+		if c.Context.Err() != nil {
+			return err
+		}
+		if f, ok := errors.AsType[*cmdline.Failure](err); err != nil && !(ok && f.Err == nil) {
+			console.Notef("%s", cmdline.ErrorText(err))
+		}
+		if err != nil {
+			code = cmdline.ExitCode(err)
+		}
+	}
+	return cmdline.Exit(code)
+}

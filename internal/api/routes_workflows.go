@@ -1,0 +1,54 @@
+package api
+
+import (
+	"net/http"
+
+	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/task"
+)
+
+// These routes submit and inspect workflows. The routes under /v1/tasks accept a workflow's ID too.
+var (
+	SubmitWorkflow = Call[Submission[Workflow], SubmittedWorkflow]{
+		Name: "submitWorkflow", Method: "POST", Path: "/v1/workflows", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxBatchBody,
+		Summary: "Submit tasks that depend on each other, either all or none",
+	}
+	SubmitWorkflowSpec = Call[Submission[task.Spec], ops.WorkflowRef]{
+		Name: "submitWorkflowSpec", Method: "POST", Path: "/v1/specs/workflow", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody,
+		Summary: "Submit a workflow in its stored form",
+	}
+	ListSteps = Call[TaskPath, Steps]{
+		Name: "listSteps", Method: "GET", Path: "/v1/tasks/{id}/steps", Role: auth.Viewer,
+		Summary: "List the steps of a workflow with their states and durations",
+	}
+)
+
+// A Workflow is a set of named tasks. Their dependency fields can contain those names.
+type Workflow struct {
+	Name   string                 `json:"name,omitempty"`
+	Key    string                 `json:"key,omitempty" doc:"The workflow's idempotency key. It overrides the header."`
+	Unique string                 `json:"unique,omitempty" doc:"An idempotency key that is in use only while the workflow is unfinished."`
+	Params map[string]Text        `json:"params,omitempty" doc:"Environment variables for all tasks and hooks."`
+	Tasks  map[string]TaskRequest `json:"tasks"`
+
+	After     List   `json:"after,omitempty" doc:"Start after these tasks have succeeded: IDs, key=K or name=NAME."`
+	OnFailure string `json:"on-failure,omitempty" doc:"A command line that is submitted if the workflow fails."`
+	OnSuccess string `json:"on-success,omitempty" doc:"A command line that is submitted if the workflow succeeds."`
+}
+
+// Options returns the settings of the whole workflow, as a task with a placeholder handler.
+func (w Workflow) Options() TaskRequest {
+	return TaskRequest{Handler: "workflow", Name: w.Name, Key: w.Key, Unique: w.Unique, Env: w.Params, After: w.After, OnFailure: w.OnFailure, OnSuccess: w.OnSuccess}
+}
+
+// SubmittedWorkflow identifies a workflow, and its tasks by name.
+type SubmittedWorkflow struct {
+	ID    task.ID            `json:"id"`
+	Tasks map[string]ops.Ref `json:"tasks" doc:"Empty if the unique key matched an existing workflow."`
+}
+
+// Steps lists the steps of a workflow, each after its dependencies.
+type Steps struct {
+	Steps []ops.Step `json:"steps"`
+}

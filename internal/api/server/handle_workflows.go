@@ -1,0 +1,89 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/workflow"
+	"github.com/mwqueue/mw/task"
+)
+
+func (s *Server) routeWorkflows() {
+	handle(s, api.SubmitWorkflow, func(c *call, ctx context.Context, in api.Submission[api.Workflow]) (api.SubmittedWorkflow, error) {
+		spec, err := c.parseWorkflow(ctx, in.Body)
+		if err != nil {
+			return api.SubmittedWorkflow{}, err
+		}
+		created, err := c.submitWorkflow(ctx, api.Submission[task.Spec]{Key: in.Key, Body: spec})
+		out := api.SubmittedWorkflow{ID: created.ID, Tasks: make(map[string]ops.Ref)}
+		for i, ref := range created.Steps {
+			out.Tasks[spec.Workflow.Plan[i].Name] = ref
+		}
+		return out, err
+	})
+	handle(s, api.SubmitWorkflowSpec, (*call).submitWorkflow)
+	handle(s, api.ListSteps, func(c *call, ctx context.Context, in api.TaskPath) (api.Steps, error) {
+		steps, err := c.queue.Steps(ctx, in.ID)
+		for i := range steps {
+			steps[i].Task = c.redactTask(steps[i].Task)
+		}
+		return api.Steps{Steps: steps}, err
+	})
+}
+
+// parseWorkflow converts a request to a spec with a plan, and resolves its dependencies.
+func (c *call) parseWorkflow(ctx context.Context, w api.Workflow) (task.Spec, error) {
+	if err := checkBatch(len(w.Tasks)); err != nil {
+		return task.Spec{}, err
+	}
+	names := slices.Sorted(maps.Keys(w.Tasks))
+	indexes := make(map[string]int, len(names))
+	for i, name := range names {
+		indexes[name] = i
+	}
+	plan := make([]task.Step, len(names))
+	for i, name := range names {
+		m, after, err := c.parseStep(ctx, w.Tasks[name], indexes)
+		if err != nil {
+			return task.Spec{}, fmt.Errorf("%.80s: %w", name, err)
+		}
+		m.Spec.Name = cmp.Or(m.Spec.Name, name)
+		plan[i] = task.Step{Name: name, Spec: m.Spec, After: after, Values: m.Elements.Values, Chosen: workflow.Chosen(m.Elements.Chosen)}
+	}
+	m, err := c.parseTask(ctx, w.Options())
+	spec := m.Spec
+	spec.Workflow, spec.Handler, spec.Env = &task.Workflow{Params: spec.Env, Plan: plan}, "", nil
+	return workflow.PrepareHooks(spec), err
+}
+
+func (c *call) submitWorkflow(ctx context.Context, in api.Submission[task.Spec]) (ops.WorkflowRef, error) {
+	spec := in.Body
+	if spec.Workflow == nil {
+		return ops.WorkflowRef{}, invalidf(`the spec has no field "workflow"`)
+	}
+	if err := c.admitSpec(ctx, spec); err != nil {
+		return ops.WorkflowRef{}, err
+	}
+	spec.Key = cmp.Or(spec.Key, in.Key)
+	created, err := c.queue.SubmitWorkflow(ctx, spec)
+	_, err = c.submitted([]ops.Ref{created.Ref}, err)
+	return created, err
+}
+
+// admitSteps applies [call.admitSpec] to the steps of a valid workflow.
+func (c *call) admitSteps(ctx context.Context, w *task.Workflow) error {
+	if err := checkBatch(len(w.Plan)); err != nil {
+		return err
+	}
+	for _, step := range w.Plan {
+		if err := c.admitFields(ctx, step.Spec); err != nil {
+			return fmt.Errorf("%.80s: %w", step.Name, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,151 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/internal/workflow"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// A WorkflowRef refers to a submitted workflow and its steps.
+type WorkflowRef struct {
+	Ref         // The ID is empty if the master is too old to have workflow objects.
+	Steps []Ref `json:"steps"` // In the order of the plan. It is empty if a unique key matched a workflow.
+}
+
+// SubmitWorkflow creates a workflow and its steps atomically. See [submit.Client.SubmitWorkflow].
+func (d Direct) SubmitWorkflow(ctx context.Context, spec task.Spec) (WorkflowRef, error) {
+	w, steps, err := d.Client.SubmitWorkflow(ctx, spec)
+	return WorkflowRef{newRef(w), views(steps, newRef)}, err
+}
+
+// A Step is the view of a task that belongs to a workflow.
+type Step struct {
+	Name string `json:"name"`
+	Task Task   `json:"task"`
+
+	// Reused is true if the task is older than the workflow, as after [Direct.Resume].
+	Reused bool `json:"reused,omitempty"`
+
+	// Took is the run time of the last or current attempt. For an array, it is the time since the
+	// array's last dependency finished.
+	Took task.Duration `json:"took,omitzero"`
+}
+
+// StateDeleted is the state of a [Step] whose task has been removed or has left the history.
+const StateDeleted = "deleted"
+
+// maxTimedSteps limits the running steps whose start times are read.
+const maxTimedSteps = 100
+
+// Steps returns a workflow's steps, each after its dependencies. See [submit.Client.Steps].
+func (d Direct) Steps(ctx context.Context, id task.ID) ([]Step, error) {
+	tasks, err := d.Client.Steps(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	now, timed := time.Now(), 0
+	ended := make(map[task.ID]time.Time, len(tasks))
+	steps := make([]Step, len(tasks))
+	for i, t := range newTasks(tasks, now) {
+		s := Step{Name: cmp.Or(t.Spec.Step, t.Spec.Name), Task: t, Reused: task.CompareIDs(t.ID, id) < 0}
+		ended[t.ID] = t.Ended
+		var began time.Time
+		switch end := cmp.Or(t.Ended, now); {
+		case t.State == "":
+			s.Task.State, s.Task.Phase, s.Task.Label, s.Task.Group = StateDeleted, StateDeleted, StateDeleted, GroupClosed
+		case t.Spec.Array != nil && (t.Running || len(t.Last.Elements) > 0):
+			began = t.Submitted
+			for _, a := range t.Spec.After {
+				if at := ended[a.Task]; at.After(began) && a.Each != task.EachElement {
+					began = at
+				}
+			}
+			s.Took = task.Duration(end.Sub(began))
+		case t.Running && timed < maxTimedSteps:
+			timed++
+			if c, err := d.Handle(t.ID).Current(ctx); err == nil && !c.Assigned.IsZero() {
+				s.Took = task.Duration(max(0, now.Sub(c.Assigned)))
+			}
+		case !t.Running && !t.Last.Started.IsZero() && !t.Last.Ended.IsZero():
+			s.Took = task.Duration(t.Last.Ended.Sub(t.Last.Started))
+		}
+		s.Task.Last.Stdout, s.Task.Last.Stderr, s.Task.Last.Result = nil, nil, nil // They can add up to hundreds of megabytes.
+		steps[i] = s
+	}
+	return steps, nil
+}
+
+// FindStep returns the task of the step with the given name.
+func FindStep(ctx context.Context, q Workflows, id task.ID, name string) (task.ID, error) {
+	steps, err := q.Steps(ctx, id)
+	if err != nil {
+		return "", err
+	}
+	i := slices.IndexFunc(steps, func(s Step) bool { return s.Name == name })
+	if i < 0 {
+		return "", fmt.Errorf("%s has no step %.60q: %w", id, name, submit.ErrNoTask)
+	}
+	return steps[i].Task.ID, nil
+}
+
+// GraphOf returns the graph of a workflow's steps. A dependency on an earlier run of a step counts as
+// a dependency on that step.
+func GraphOf(steps []Step) (g workflow.Graph) {
+	index := make(map[task.ID]int, len(steps))
+	for i, s := range steps {
+		g.Nodes = append(g.Nodes, workflow.Node{Name: cmp.Or(s.Name, s.Task.ID.Short()), State: s.Task.Phase})
+		index[s.Task.ID], index[s.Task.Spec.RetryOf], index[s.Task.Spec.RetryRoot] = i, i, i
+	}
+	for i, s := range steps {
+		for _, a := range s.Task.Spec.After {
+			if from, ok := index[a.Task]; ok {
+				g.Edges = append(g.Edges, workflow.Edge{From: from, To: i, If: a.If, Each: a.Each})
+			}
+		}
+	}
+	return g
+}
+
+// controlSteps applies an action to the steps of the workflows among ids, and returns the first error.
+// The master cancels the steps of a workflow by itself.
+func (d Direct) controlSteps(ctx context.Context, action Action, ids []task.ID) error {
+	if action == Cancel {
+		return nil
+	}
+	tasks, err := d.Specs(ctx, ids)
+	var targets []task.ID
+	for _, t := range tasks {
+		if t.Spec.Workflow == nil || action == Remove && t.Ended.IsZero() || err != nil {
+			continue
+		}
+		var steps []submit.Task
+		steps, err = d.Client.Steps(ctx, t.ID)
+		for _, s := range steps {
+			if s.Spec.StepOf == t.ID && s.Ended.IsZero() == (action != Remove) {
+				targets = append(targets, s.ID)
+			}
+		}
+	}
+	if err != nil || len(targets) == 0 {
+		return err
+	}
+	var failed error
+	err = d.Control(ctx, action, Targets{IDs: targets, Matched: true}, func(_ task.ID, err error) { failed = cmp.Or(failed, err) })
+	return errors.Join(err, failed)
+}
+
+// withoutPlan removes a workflow's plan from a spec that is displayed. The plan can be large, and it
+// holds the environment variables of all steps.
+func withoutPlan(spec task.Spec) task.Spec {
+	if w := spec.Workflow; w != nil {
+		spec.Workflow = &task.Workflow{Params: w.Params}
+	}
+	return spec
+}

@@ -1,0 +1,65 @@
+package workflow
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// A FinishedStep is a step and its final state.
+type FinishedStep struct {
+	ID     task.ID
+	Name   string
+	Status task.Status  // counting retries; empty if the task has been deleted
+	Last   task.Attempt // needed only if the status is not "done"
+}
+
+// Unneeded returns the steps that were skipped although nothing went wrong. Such a step handles the
+// failure of a task that succeeded, or depends on another such step. The steps must be sorted oldest
+// first. The succeeded function reports whether a task's own status is "done".
+func Unneeded(steps []FinishedStep, succeeded func(task.ID) bool) map[task.ID]bool {
+	unneeded := make(map[task.ID]bool)
+	for _, s := range steps {
+		if cause := s.Last.SkippedFor; s.Status == task.StatusSkipped && cause != "" && (unneeded[cause] || succeeded(cause)) {
+			unneeded[s.ID] = true
+		}
+	}
+	return unneeded
+}
+
+// Conclude returns the final status of a workflow and the attempt record that explains it. The
+// workflow is done if every step is done or unneeded; see [Unneeded]. Otherwise the first failed step
+// decides, then the first cancelled step, and then the first skipped step.
+func Conclude(steps []FinishedStep, unneeded map[task.ID]bool) (task.Status, task.Attempt) {
+	steps = slices.DeleteFunc(slices.Clone(steps), func(s FinishedStep) bool { return s.Status == task.StatusDone || unneeded[s.ID] })
+	if len(steps) == 0 {
+		return task.StatusDone, task.Attempt{Outcome: task.OutcomeDone}
+	}
+	severity := []task.Status{task.StatusFailed, task.StatusCancelled, task.StatusSkipped}
+	rank := func(s FinishedStep) int { return max(0, slices.Index(severity, s.Status)) }
+	worst := slices.MinFunc(steps, func(a, b FinishedStep) int { return rank(a) - rank(b) })
+	status := severity[rank(worst)]
+	a := task.Attempt{Outcome: task.Outcome(status), Error: worst.describe(), Stderr: worst.Last.Stderr, StderrBytes: int64(len(worst.Last.Stderr))}
+	if worst.Status == task.StatusFailed {
+		a.Exit = worst.Last.Exit
+	}
+	return status, a
+}
+
+func (s FinishedStep) describe() string {
+	step := fmt.Sprintf("step %s (%s)", cmp.Or(s.Name, "?"), s.ID.Short())
+	switch counts := array.ParseCounts(s.Last.Elements); {
+	case s.Status == "":
+		return "step " + s.ID.Short() + " was deleted, so its outcome is unknown"
+	case counts.Failures() > 0:
+		return fmt.Sprintf("%s failed in %d of %d elements", step, counts.Failures(), counts.All())
+	case s.Status == task.StatusFailed && s.Last.Error != "":
+		return step + " failed: " + s.Last.Error
+	case s.Status == task.StatusFailed && s.Last.Outcome == task.OutcomeFailed:
+		return step + " " + s.Last.How()
+	}
+	return fmt.Sprintf("%s ended as %s", step, s.Status)
+}

@@ -1,0 +1,80 @@
+package workflow
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/mwqueue/mw/internal/lazyregexp"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// Items splits a task's result into the values of a fan-out. A JSON array has one item per entry. Any
+// other result has one item per line that is not blank.
+func Items(result []byte) (items []json.RawMessage, err error) {
+	text := bytes.TrimSpace(result)
+	switch {
+	case !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0:
+		return nil, errors.New("it is not UTF-8 text")
+	case bytes.HasPrefix(text, []byte("[")):
+		// A truncated list must not run as a list of lines.
+		if err := json.Unmarshal(text, &items); err != nil {
+			return nil, fmt.Errorf("it starts with [ but is not a JSON array: %w", err)
+		}
+		return items, nil
+	}
+	for line := range bytes.Lines(result) {
+		if len(bytes.TrimSpace(line)) > 0 {
+			item, _ := json.Marshal(string(bytes.TrimRight(line, "\r\n"))) // a string always has an encoding
+			items = append(items, item)
+		}
+	}
+	return items, nil
+}
+
+// Pack returns the array that has one element per item, and the data of its values znodes.
+func Pack(items []json.RawMessage) (shape task.Array, blocks [][]byte, err error) {
+	var values array.Values
+	for _, item := range items {
+		if err := values.Add(item); err != nil {
+			return shape, nil, err
+		}
+	}
+	shape.Count = len(items)
+	blocks, shape.Values = values.Blocks()
+	return shape, blocks, nil
+}
+
+// WithArray returns the spec of a fan-out with its array replaced. A nil array restores the spec that
+// was submitted.
+func WithArray(spec task.Spec, shape *task.Array) task.Spec {
+	derived := spec
+	derived.Requires = nil
+	old := derived.WithRequires().Requires
+	spec.Requires = slices.DeleteFunc(slices.Clone(spec.Requires), func(word string) bool { return slices.Contains(old, word) })
+	spec.Array = shape
+	return spec.WithRequires()
+}
+
+// fieldPlaceholder matches a placeholder such as {name} or {name/}, with a preceding dollar sign if any.
+var fieldPlaceholder = lazyregexp.New(`(\$?)\{([\pL_][\pL\pN_-]*)(?:/\.|//|/|\.)?\}`)
+
+// ItemFields returns the fields that a command expects in each item. A command without named
+// placeholders expects one unnamed field.
+func ItemFields(spec task.Spec) (fields []string) {
+	for _, text := range append([]string{spec.Shell}, spec.Argv...) {
+		for _, found := range fieldPlaceholder().FindAllStringSubmatch(text, -1) {
+			if found[1] == "" && !slices.Contains(fields, found[2]) {
+				fields = append(fields, found[2])
+			}
+		}
+	}
+	if len(fields) == 0 {
+		return []string{""}
+	}
+	return fields
+}

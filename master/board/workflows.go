@@ -1,0 +1,261 @@
+package board
+
+import (
+	"slices"
+
+	"github.com/mwqueue/mw/internal/bulk"
+	"github.com/mwqueue/mw/task"
+)
+
+// A managedTable tracks the tasks that no worker runs: workflows, and fan-outs that are not arrays yet.
+//
+// A managed task waits for its start time, hold and dependencies like any other task. Instead of
+// joining a ready queue, it then gets a [Job]. A workflow gets another job when its steps have
+// finished. Jobs read all their input from ZooKeeper, so a new master simply starts them again.
+type managedTable struct {
+	byUnit  map[Unit]*managedTask
+	waiters map[Unit][]Unit // maps each unfinished step to the workflows that wait for it
+
+	due      []Unit // tasks that need a job; entries may be stale
+	endings  []Move
+	inFlight int
+	lastJob  uint32
+}
+
+type managedTask struct {
+	job     uint32 // ID of the latest job in this term
+	isDue   bool
+	started bool          // the workflow's steps may start
+	pending map[Unit]bool // the steps that the workflow is waiting for
+
+	stop task.Status // the status with which the workflow must end early, or ""
+}
+
+// A Job asks the caller to advance a workflow or a fan-out. The caller must pass the result to
+// [Board.JobEnded].
+type Job struct {
+	Unit Unit
+	Stop task.Status // set if the workflow was cancelled or has expired; the job must not create steps
+
+	id uint32
+}
+
+// A JobResult is the result of a [Job]. If no field is set, the task has changed and is read again.
+type JobResult struct {
+	Err error
+
+	// Incomplete is true if a client is still creating the workflow's steps. The caller must call
+	// [Board.RepeatJob] when that may have changed.
+	Incomplete bool
+
+	// Unfinished holds the tasks that the workflow must wait for. Steps holds the workflow's own steps.
+	Unfinished, Steps bulk.Set
+
+	// Status and Attempt are set if the task must end.
+	Status  task.Status
+	Attempt *task.Attempt
+}
+
+// maxJobs is the maximum number of jobs in flight.
+const maxJobs = 16
+
+func (t *managedTable) get(u Unit) *managedTask {
+	if t.byUnit == nil {
+		t.byUnit, t.waiters = make(map[Unit]*managedTask), make(map[Unit][]Unit)
+	}
+	if t.byUnit[u] == nil {
+		t.byUnit[u] = &managedTask{}
+	}
+	return t.byUnit[u]
+}
+
+// reset discards the state of a term. A workflow that has started stays started.
+func (t *managedTable) reset() {
+	t.due, t.endings, t.inFlight = nil, nil, 0
+	clear(t.waiters)
+	for _, m := range t.byUnit {
+		*m = managedTask{started: m.started}
+	}
+}
+
+// enqueueManaged requests a job for a managed task, unless the task is held or blocked. Nothing delays
+// a workflow that must stop.
+func (b *Board) enqueueManaged(u Unit, r *record, isBlocked bool) {
+	m := b.managed.get(u)
+	isHeld := m.stop == "" && (b.directives.holds[u].held || b.bulk.blocks(u))
+	if m.isDue = b.leading && !isHeld && (m.stop != "" || !isBlocked); m.isDue {
+		b.managed.due = append(b.managed.due, u)
+	}
+	if isHeld {
+		b.units.setState(r, held)
+	} else {
+		b.units.setState(r, awaitingDeps)
+	}
+}
+
+// Jobs returns the jobs to start.
+func (b *Board) Jobs() (jobs []Job) {
+	t := &b.managed
+	for len(t.due) > 0 && t.inFlight < maxJobs {
+		u := shift(&t.due)
+		if m, r := t.byUnit[u], b.units.get(u); m != nil && m.isDue && r.state == awaitingDeps {
+			t.lastJob++
+			t.inFlight++
+			m.job, m.isDue = t.lastJob, false
+			b.units.setState(r, moving)
+			jobs = append(jobs, Job{Unit: u, Stop: m.stop, id: m.job})
+		}
+	}
+	return jobs
+}
+
+// JobEnded reports the result of a job. It ignores a job from an earlier term.
+func (b *Board) JobEnded(j Job, result JobResult) {
+	u, m, r := j.Unit, b.managed.byUnit[j.Unit], b.units.get(j.Unit)
+	if m == nil || m.job != j.id {
+		return
+	}
+	b.managed.inFlight--
+	switch {
+	case result.Err != nil:
+		b.park(u, r, result.Err.Error())
+	case result.Status != "":
+		b.managed.endings = append(b.managed.endings, Move{Kind: EndManaged, Unit: u, Attempt: int(r.attempts) + 1, Status: result.Status, Record: result.Attempt})
+	case m.stop != j.Stop:
+		b.enqueue(u, r)
+	case result.Incomplete:
+		b.units.setState(r, awaitingDeps)
+	case len(result.Unfinished) > 0:
+		b.awaitSteps(u, r, m, result)
+	default:
+		b.reread(u, r, "")
+	}
+}
+
+// RepeatJob requests another job, unless the task has had one since j.
+func (b *Board) RepeatJob(j Job) {
+	if m, r := b.managed.byUnit[j.Unit], b.units.get(j.Unit); m != nil && m.job == j.id && r.state == awaitingDeps {
+		b.enqueue(j.Unit, r)
+	}
+}
+
+// awaitSteps starts or cancels a workflow's steps, and makes the workflow wait for them.
+func (b *Board) awaitSteps(u Unit, r *record, m *managedTask, result JobResult) {
+	if m.pending == nil {
+		m.pending = make(map[Unit]bool)
+	}
+	for n := range result.Unfinished.All() {
+		step := targetUnit(n)
+		if b.units.get(step) == nil { // the step has not been listed yet, or has just been deleted
+			b.reads.resolve(Question{Unit: step}, b.add(step))
+		}
+		if !b.units.isFinal(step) && !m.pending[step] {
+			m.pending[step] = true
+			b.managed.waiters[step] = append(b.managed.waiters[step], u)
+		}
+	}
+	b.deps.pinSteps(u, result.Steps)
+	if m.stop != "" {
+		b.addBulk(u, r, &task.Spec{Control: task.ControlCancel, Payload: bulk.Payload(result.Steps)})
+	}
+	b.units.setState(r, awaitingDeps)
+	if m.stop == "" {
+		m.started = true
+		b.deps.startSteps(u, b.enqueue)
+	}
+	switch {
+	case len(m.pending) > 0:
+		r.failures = 0
+	case r.failures < maxMoveFailures: // the steps finished while the job was reading them
+		r.failures++
+		b.enqueue(u, r)
+	default:
+		b.park(u, r, "the status of a finished step has been deleted")
+	}
+}
+
+// stopWorkflow cancels a workflow's steps, and then ends the workflow with the given status.
+func (b *Board) stopWorkflow(u Unit, r *record, status task.Status) {
+	if m := b.managed.get(u); m.stop == "" {
+		if m.stop = status; r.isPending() {
+			b.enqueue(u, r)
+		}
+	}
+}
+
+// releaseManaged handles a task that has finished or was removed. The task may be managed, and it may
+// be the last step that a workflow was waiting for.
+func (b *Board) releaseManaged(u Unit) {
+	t := &b.managed
+	if t.byUnit[u] != nil {
+		delete(t.byUnit, u)
+		b.deps.remove(pinsOf(u), b.retention.add)
+		b.directives.targetStopped(u)
+	}
+	for _, workflow := range t.waiters[u] {
+		if m := t.byUnit[workflow]; m != nil {
+			delete(m.pending, u)
+			if r := b.units.get(workflow); len(m.pending) == 0 && r.state == awaitingDeps {
+				b.enqueue(workflow, r)
+			}
+		}
+	}
+	delete(t.waiters, u)
+}
+
+// endManaged writes the final states that jobs have determined.
+func (p *planner) endManaged() {
+	for t := &p.b.managed; p.budget > 0 && len(t.endings) > 0; {
+		p.add(shift(&t.endings))
+	}
+}
+
+// ifStarted is the condition under which a step depends on its workflow. [dependencies.startSteps]
+// meets it. If the workflow ends first, the step is skipped.
+const ifStarted task.Ending = "started"
+
+// addDependencies records the dependencies in a task's spec.
+func (b *Board) addDependencies(u Unit, s *task.Spec) {
+	after := s.Before()
+	if s.StepOf == "" || s.StepOf != s.HeldWith {
+		b.deps.add(u, after)
+		return
+	}
+	after[len(after)-1].If = ifStarted
+	b.deps.add(u, after)
+	n, _ := s.StepOf.Seq()
+	if m := b.managed.byUnit[Unit{Task: n}]; m != nil && m.started {
+		b.deps.startSteps(Unit{Task: n}, b.enqueue)
+	}
+}
+
+// startSteps meets the ifStarted conditions on a workflow, and calls the unblock function for each
+// step that has no dependencies left.
+func (d *dependencies) startSteps(workflow Unit, unblock func(Unit, *record)) {
+	p := d.predecessors[workflow]
+	if p == nil {
+		return
+	}
+	p.waiters = slices.DeleteFunc(p.waiters, func(c condition) bool {
+		if s := d.successors[c.unit]; c.ends == ifStarted && s != nil && s.why == "" {
+			d.conditionMet(c, unblock)
+		}
+		return c.ends == ifStarted
+	})
+}
+
+// pinsOf returns the key of the successor that pins a workflow's steps. It is a range, so it cannot
+// collide with the workflow's own dependencies.
+func pinsOf(workflow Unit) Unit { return allElements(workflow) }
+
+// pinSteps keeps a workflow's steps out of the history until the workflow has ended. It is idempotent.
+func (d *dependencies) pinSteps(workflow Unit, steps bulk.Set) {
+	if d.successors[pinsOf(workflow)] != nil {
+		return
+	}
+	s := &successor{}
+	d.successors[pinsOf(workflow)] = s
+	for n := range steps.All() {
+		d.link(s, targetUnit(n))
+	}
+}

@@ -1,0 +1,286 @@
+package submit
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/caller"
+	"github.com/mwqueue/mw/internal/retries/lookup"
+	"github.com/mwqueue/mw/internal/workflow"
+	"github.com/mwqueue/mw/task"
+)
+
+// ErrNoWorkflow reports that the task is not a workflow.
+var ErrNoWorkflow = errors.New("submit: the task is not a workflow")
+
+// SubmitWorkflow submits a spec that has a [task.Workflow] with a plan. It creates the workflow and
+// its steps atomically, like [Client.SubmitTogether], and returns the steps in the order of the plan.
+// The "reused" parameter lists existing tasks that count as further steps.
+//
+// If the spec's key matches a workflow, SubmitWorkflow returns that workflow. If the key is unique,
+// it then returns no steps, because the existing workflow may have other steps.
+//
+// An older master has no workflow objects. If the spec needs no more than an atomic submit,
+// SubmitWorkflow then creates only the steps, and the workflow's handle is nil.
+func (c *Client) SubmitWorkflow(ctx context.Context, spec task.Spec, reused ...task.ID) (w *Handle, steps []*Handle, err error) {
+	if spec.Workflow == nil || len(spec.Workflow.Plan)+len(reused) == 0 {
+		return nil, nil, errors.New("submit: the workflow has no steps")
+	}
+	if err := spec.Validate(); err != nil {
+		return nil, nil, fmt.Errorf("submit: %w", err)
+	}
+	t := &groupSubmit{c: c, members: membersOf(spec.Workflow), handles: make([]*Handle, len(spec.Workflow.Plan)), workflow: &spec}
+	if !spec.Unique {
+		t.key = spec.Key
+	}
+	if err := t.findExisting(ctx); err != nil {
+		return nil, nil, err
+	}
+	stored, err := withoutPlan(spec)
+	if err != nil {
+		return nil, nil, err
+	}
+	t.start, err = t.submitStart(ctx, stored)
+	used, isUsed := errors.AsType[*KeyUsedError](err)
+	switch {
+	case needsNoObject(spec) && (errors.Is(err, ErrNotUnderstood) || isUsed && c.isStartRequest(ctx, used.Task)):
+		steps, err = c.SubmitTogether(ctx, t.key, t.members)
+		return nil, steps, err
+	case isUsed && spec.Unique:
+		if _, unfinished := c.Handle(used.Task).Result(ctx); errors.Is(unfinished, ErrNotEnded) {
+			return &Handle{c: c, id: used.Task, joined: true}, nil, nil
+		}
+		return nil, nil, err
+	case err != nil:
+		return nil, nil, err
+	case t.start.joined && spec.Unique:
+		return t.start, nil, nil
+	}
+	if err := t.completeWorkflow(ctx, reused); err != nil {
+		return nil, nil, err
+	}
+	return t.start, t.handles, nil
+}
+
+// membersOf converts a plan to the members of an atomic group.
+func membersOf(w *task.Workflow) []Member {
+	members := make([]Member, len(w.Plan))
+	for i, step := range w.Plan {
+		members[i] = Member{Name: step.Name, Spec: step.Spec.WithParams(w.Params), Elements: Elements{step.Values, workflow.Ranges(step.Chosen)}}
+		for _, a := range step.After {
+			members[i].After = append(members[i].After, MemberAfter{a.Step, a.If})
+		}
+	}
+	return members
+}
+
+// withoutPlan returns the spec that a client stores for a workflow whose steps it creates.
+func withoutPlan(spec task.Spec) (task.Spec, error) {
+	w := *spec.Workflow
+	if spec.Key != "" && !spec.Unique {
+		sum := sha256.New()
+		for _, step := range w.Plan {
+			elements, err := Elements{step.Values, workflow.Ranges(step.Chosen)}.digest()
+			if err != nil {
+				return spec, fmt.Errorf("submit: %s: %w", step.Name, err)
+			}
+			fmt.Fprintf(sum, "%q %s %v %s\n", step.Name, task.DigestSpec(step.Spec.Encode()), step.After, elements)
+		}
+		w.Digest = hex.EncodeToString(sum.Sum(nil)[:16])
+	}
+	w.Plan, spec.Workflow = nil, &w
+	return spec.WithParams(w.Params), nil
+}
+
+// needsNoObject reports whether an atomic group behaves like the workflow, apart from having no ID.
+func needsNoObject(spec task.Spec) bool {
+	fansOut := func(s task.Step) bool {
+		return slices.ContainsFunc(s.After, func(a task.StepAfter) bool { return a.Each != "" })
+	}
+	plain := task.Spec{Key: spec.Key, Name: spec.Name, Owner: spec.Owner}
+	plan := spec.Workflow.Plan
+	spec.Workflow = nil
+	return string(spec.Encode()) == string(plain.Encode()) && !slices.ContainsFunc(plan, fansOut)
+}
+
+// isStartRequest reports whether a task is the start request of an atomic group.
+func (c *Client) isStartRequest(ctx context.Context, id task.ID) bool {
+	found, _ := c.byID(ctx, id) // after an error, the caller reports that the key is in use
+	return found[id].Spec.Control == task.ControlStart
+}
+
+// completeWorkflow creates the missing steps of the workflow t.start, and then its manifest.
+func (t *groupSubmit) completeWorkflow(ctx context.Context, reused []task.ID) error {
+	if t.start.joined {
+		if found, err := t.findSteps(ctx); found || err != nil {
+			return err
+		}
+	}
+	var own []task.ID
+	existed := slices.Clone(t.handles)
+	levels, _ := t.workflow.Workflow.Levels() // the spec has been validated
+	for _, level := range levels {
+		if err := t.submit(ctx, level); err != nil {
+			return t.rollBack(ctx, err)
+		}
+	}
+	for i, h := range t.handles {
+		if existed[i] == nil || task.CompareIDs(h.id, t.start.id) > 0 {
+			own = append(own, h.id)
+		} else {
+			reused = append(slices.Clip(reused), h.id)
+		}
+	}
+	// The manifest starts the workflow, so a signal must not leave its creation in doubt.
+	if ctx.Err() != nil {
+		return t.rollBack(ctx, ctx.Err())
+	}
+	writing, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(rollbackTimeout, stop) })()
+	create := coordinator.CreateOp(workflow.ManifestPath(t.start.id), workflow.NewManifest(own, reused).Encode(), coordinator.Persistent)
+	if err := (&Array{Handle: t.start}).create(writing, []coordinator.Op{create}); err != nil {
+		return t.rollBack(ctx, fmt.Errorf("submit: start %s: %w", t.start.id, err))
+	}
+	return nil
+}
+
+// findSteps fills in the handles of a workflow that an earlier submit has completed. It returns false
+// if the steps must be found or created through their idempotency keys.
+func (t *groupSubmit) findSteps(ctx context.Context) (found bool, err error) {
+	r, err := t.start.Result(ctx)
+	if err != nil && !errors.Is(err, ErrNotEnded) {
+		return false, err
+	}
+	steps, err := t.c.Steps(ctx, t.start.id)
+	switch {
+	case err != nil:
+		return false, err
+	case len(steps) == 0 && r.Status != "":
+		return false, fmt.Errorf("%w: the workflow %s ended in the state %q", ErrNotStarted, t.start.id, r.Status)
+	case len(steps) == 0:
+		return false, nil
+	}
+	byName, byKey := make(map[string]task.ID), make(map[string]task.ID)
+	for _, s := range steps {
+		byName[s.Spec.Step], byKey[caller.UnscopedKey(s.Spec.Key)] = s.ID, s.ID
+	}
+	for i, m := range t.members {
+		id := byName[m.Name]
+		if m.Spec.Key != "" {
+			id = byKey[m.Spec.Key]
+		}
+		if id == "" {
+			return false, fmt.Errorf("submit: step %s of the workflow %s: %w", m.Name, t.start.id, ErrNoTask)
+		}
+		t.handles[i] = &Handle{c: t.c, id: id, joined: true}
+	}
+	return true, nil
+}
+
+// Steps returns the steps of a workflow with their last attempts, oldest first. A step that has been
+// deleted has only an ID. The list is empty if the steps have not all been created. The error wraps
+// [ErrNoWorkflow] if the task is not a workflow.
+func (c *Client) Steps(ctx context.Context, id task.ID) (steps []Task, err error) {
+	err = c.withSession(ctx, func(s *coordinator.Session) error {
+		m, err := readManifest(ctx, s, id)
+		if err != nil {
+			return err
+		}
+		assignments, err := readRunning(ctx, s)
+		if err != nil {
+			return err
+		}
+		ids := m.IDs()
+		found, err := readTasks(ctx, s, ids, assignments)
+		if err == nil {
+			err = readLast(ctx, s, found)
+		}
+		steps = make([]Task, len(ids))
+		for i, id := range ids {
+			if steps[i].ID = id; len(found) > 0 && found[0].ID == id {
+				steps[i], found = found[0], found[1:]
+			}
+		}
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("submit: %s: %w", id, err)
+	}
+	return steps, nil
+}
+
+// readManifest reads a workflow's manifest from /tasks or the history. It returns the zero Manifest if
+// the workflow has none.
+func readManifest(ctx context.Context, s *coordinator.Session, id task.ID) (workflow.Manifest, error) {
+	got := s.GetEach(ctx, []string{workflow.ManifestPath(id), task.Path(id)})
+	manifest, data := got[0], got[1]
+	spec, _ := task.ParseSpec(data.Bytes) // an invalid spec is no workflow
+	if errors.Is(data.Err, coordinator.ErrNoNode) {
+		f, err := findFinished(ctx, s, id)
+		spec, _ = f.Known()
+		manifest, data.Err = coordinator.Got{Bytes: f.Last.Steps}, err
+		if spec.Workflow != nil && len(f.Last.Steps) == 0 {
+			return workflow.Manifest{}, nil
+		}
+	}
+	switch {
+	case data.Err != nil || spec.Workflow == nil:
+		return workflow.Manifest{}, cmp.Or(data.Err, ErrNoWorkflow)
+	case errors.Is(manifest.Err, coordinator.ErrNoNode):
+		return workflow.Manifest{}, nil
+	case manifest.Err != nil:
+		return workflow.Manifest{}, manifest.Err
+	}
+	return workflow.ParseManifest(manifest.Bytes)
+}
+
+// deriveWorkflowState marks a waiting workflow as assigned or running if one of its steps is.
+func (t *Task) deriveWorkflowState(ctx context.Context, s *coordinator.Session, assignments map[task.ID]assignment) error {
+	if t.Spec.Workflow == nil || t.State != StateWaiting || len(assignments) == 0 {
+		return nil
+	}
+	data, _, err := s.Get(ctx, workflow.ManifestPath(t.ID))
+	if errors.Is(err, coordinator.ErrNoNode) {
+		return nil
+	}
+	m, _ := workflow.ParseManifest(data) // the master reports a corrupt manifest
+	for _, id := range m.IDs() {
+		if a := assignments[id]; a.instance != "" {
+			t.State, t.Running = StateAssigned, t.Running || a.running
+		}
+	}
+	return err
+}
+
+// readWorkflow adds to the diagnosis of a workflow. A workflow that has all its steps waits for the
+// first of them that is unfinished.
+func (o *Outlook) readWorkflow(ctx context.Context, s *coordinator.Session, retries *lookup.Finder) error {
+	if len(o.After) > 0 && o.After[0].Spec.Workflow != nil && o.After[0].ID == o.Task.Spec.HeldWith {
+		m, err := readManifest(ctx, s, o.After[0].ID)
+		if o.incomplete = o.After[0].ID; len(m.IDs()) > 0 || len(o.After[0].Spec.Workflow.Plan) > 0 {
+			o.incomplete = ""
+			gate := Outlook{Task: o.After[0]}
+			err = cmp.Or(err, gate.readDependencies(ctx, s, retries))
+			if len(gate.After) == 0 && gate.Task.State != StateHeld && !gate.Task.Starts().After(time.Now()) {
+				o.After = o.After[1:] // the workflow has started
+			}
+		}
+		return err
+	}
+	if o.Task.Spec.Workflow == nil || len(o.After) > 0 {
+		return nil
+	}
+	m, err := readManifest(ctx, s, o.Task.ID)
+	if len(m.IDs()) == 0 && len(o.Task.Spec.Workflow.Plan) == 0 {
+		o.incomplete = o.Task.ID
+	}
+	return cmp.Or(err, o.readUnfinished(ctx, s, retries, m.IDs()))
+}
