@@ -25,10 +25,7 @@ func (c *Client) owned(ctx context.Context, specs ...task.Spec) []task.Spec {
 	}
 	owned := make([]task.Spec, len(specs))
 	for i, spec := range specs {
-		if spec.RetryRoot == "" { // a retry keeps its original's owner, which the seal covers
-			spec.Owner = id.Owner(spec.Owner)
-		}
-		spec.Key = caller.ScopedKey(ctx, spec.Key)
+		spec.Owner, spec.Key = id.Owner(spec.Owner), caller.ScopedKey(ctx, spec.Key)
 		owned[i] = spec
 	}
 	return owned

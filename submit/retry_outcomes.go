@@ -76,10 +76,7 @@ func (c *Client) Resubmit(ctx context.Context, original, spec task.Spec, e Eleme
 	if err == nil && spec.Singleton {
 		spec.After, err = c.afterNamesakes(ctx, spec)
 	}
-	if err == nil && spec.RetryOf == "" { // a submit cannot find the original of a partial retry
-		spec, err = c.renewSeal(ctx, spec, original)
-	}
-	if err == nil {
+	if err == nil { // a submit cannot find the original of a partial retry
 		spec, err = c.renewSeal(ctx, spec, original)
 	}
 	if err != nil {

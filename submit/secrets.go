@@ -45,7 +45,7 @@ func (c *Client) SetSecret(ctx context.Context, name, value string) error {
 		for {
 			_, err := s.Set(ctx, secret.Path(owner, name), []byte(value), coordinator.AnyVersion)
 			if errors.Is(err, coordinator.ErrNoNode) {
-				err = createSecret(ctx, s, owner, name, value)
+				err = c.createSecret(ctx, s, owner, name, value)
 			}
 			again := errors.Is(err, coordinator.ErrNodeExists) || errors.Is(err, coordinator.ErrUnknownOutcome)
 			if !again || ctx.Err() != nil {
@@ -67,7 +67,10 @@ func checkSecretPath(owner, name string) error {
 }
 
 // createSecret creates a secret and its missing parent znodes.
-func createSecret(ctx context.Context, s *coordinator.Session, owner, name, value string) error {
+func (c *Client) createSecret(ctx context.Context, s *coordinator.Session, owner, name, value string) error {
+	if err := c.ensureACLs(ctx, s); err != nil {
+		return err
+	}
 	parents := []string{secret.SharedPath}
 	if owner != "" {
 		parents = []string{secret.PrivatePath, secret.Dir(owner)}
@@ -88,6 +91,21 @@ func createSecret(ctx context.Context, s *coordinator.Session, owner, name, valu
 	}
 	_, err := s.Create(ctx, secret.Path(owner, name), []byte(value), coordinator.Persistent)
 	return err
+}
+
+// ensureACLs makes sure that the session knows the queue's ACLs. A secret that is created while a
+// new cluster is starting could otherwise be readable to everyone.
+func (c *Client) ensureACLs(ctx context.Context, s *coordinator.Session) error {
+	_, exists, err := s.Exists(ctx, task.TasksPath)
+	switch {
+	case err != nil:
+		return err
+	case exists:
+		return s.EnsureTree(ctx)
+	case c.cfg.Coordinator.Identities != nil:
+		return fmt.Errorf("%w: access control is not set up yet; start a master first", ErrNoQueue)
+	}
+	return nil
 }
 
 // RemoveSecret deletes a shared secret. The error wraps [ErrNoSecret] if the secret does not exist.

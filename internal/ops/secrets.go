@@ -23,7 +23,7 @@ func (d Direct) SetSecret(ctx context.Context, name, value string, shared bool) 
 	if err := cmp.Or(secret.CheckName(name), secret.CheckValue(value)); err != nil {
 		return InvalidError(err.Error())
 	}
-	return d.Client.SetSecret(secretScope(ctx, shared), name, value)
+	return d.auditSecret(ctx, d.Client.SetSecret(secretScope(ctx, shared), name, value), "secret set", name, shared)
 }
 
 // RemoveSecret deletes a secret in the scope that [Direct.SetSecret] describes. The error wraps
@@ -32,7 +32,16 @@ func (d Direct) RemoveSecret(ctx context.Context, name string, shared bool) erro
 	if err := secret.CheckName(name); err != nil {
 		return InvalidError(err.Error())
 	}
-	return d.Client.RemoveSecret(secretScope(ctx, shared), name)
+	return d.auditSecret(ctx, d.Client.RemoveSecret(secretScope(ctx, shared), name), "secret rm", name, shared)
+}
+
+// auditSecret records a change of a secret. It omits the name of a private secret, because every
+// viewer can read the audit log.
+func (d Direct) auditSecret(ctx context.Context, err error, action, name string, shared bool) error {
+	if caller.From(ctx).Verified && !shared {
+		return d.audit(ctx, err, action, "", "private")
+	}
+	return d.audit(ctx, err, action, name, "shared")
 }
 
 // secretScope returns the context in which the client's secret methods apply to the wanted scope.
