@@ -119,7 +119,7 @@ func TestNewcomerGetsTheNextFreeSlot(t *testing.T) {
 	}
 }
 
-func TestOwnersShareSlotTime(t *testing.T) {
+func TestLongOwnersShareSlotTime(t *testing.T) {
 	for _, tt := range []struct {
 		name       string
 		alice, bob load

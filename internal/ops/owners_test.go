@@ -81,7 +81,7 @@ func TestOwnership(t *testing.T) {
 	}
 }
 
-func TestEveryChangeIsAudited(t *testing.T) {
+func TestLongEveryChangeIsAudited(t *testing.T) {
 	ctx, q, _ := startQueue(t)
 	ctx = caller.With(ctx, caller.Identity{Name: "admin", Verified: true})
 	ok := func(err error) { must(0, err) }

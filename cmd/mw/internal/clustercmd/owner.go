@@ -119,7 +119,7 @@ func printOwners(c *cli.Context, client ops.Queue) error {
 	}
 	limit := func(n int) string {
 		if n == 0 {
-			return ""
+			return "none"
 		}
 		return strconv.Itoa(n)
 	}
