@@ -101,8 +101,18 @@ func ControlOne(ctx context.Context, c Controller, action Action, id task.ID) er
 // RequestCancel queues a cancel request without waiting for a master. The error wraps
 // [submit.ErrFinal] if the task has already finished.
 func (d Direct) RequestCancel(ctx context.Context, ref Ref) (request Ref, err error) {
-	h, err := d.handle(ref).RequestCancel(ctx)
-	return newRef(h), d.auditTasks(ctx, err, "cancel", "", ref.ID)
+	h := d.handle(ref)
+	send := func() error {
+		sent, err := h.RequestCancel(ctx)
+		request = newRef(sent)
+		return err
+	}
+	if _, err = h.Result(ctx); errors.Is(err, submit.ErrNotEnded) {
+		err = d.auditRequest(ctx, audit.ForTasks("cancel", ref.ID), send)
+	} else {
+		err = send()
+	}
+	return request, err
 }
 
 // AwaitCancel waits until a master has carried out a request from [Direct.RequestCancel].

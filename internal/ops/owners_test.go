@@ -86,12 +86,17 @@ func TestLongEveryChangeIsAudited(t *testing.T) {
 	ctx = caller.With(ctx, caller.Identity{Name: "admin", Verified: true})
 	ok := func(err error) { must(0, err) }
 	must(q.Wait(ctx, must(q.Submit(ctx, task.Spec{Handler: "work"})))) // The worker has registered.
-	waiting := task.Spec{Handler: "work", Queue: "idle", Delay: 1 << 50}
+	waiting := task.Spec{Handler: "work", On: map[string]string{"rack": "none"}}
 	id := must(q.Submit(ctx, waiting)).ID
 	for _, action := range []ops.Action{ops.Hold, ops.Release, ops.Cancel} {
 		ok(ops.ControlOne(ctx, q, action, id))
 	}
-	must(q.RequestCancel(ctx, must(ops.RetryOne(ctx, q, id))))
+	request := must(q.RequestCancel(ctx, must(ops.RetryOne(ctx, q, id))))
+	// A client may exit as soon as its task is cancelled, so the entry must be older than the request.
+	entries := must(q.Audit(ctx, audit.Query{}))
+	if logged, sent := entries[len(entries)-1].Time, must(q.Describe(ctx, request.ID, ops.Lookups{})).Submitted; logged.After(sent) {
+		t.Errorf("the request of %s was logged later, at %s", sent, logged)
+	}
 	ok(ops.ControlOne(ctx, q, ops.Remove, id))
 	waiting.Array = &task.Array{Count: 2}
 	elements := must(q.Select(ctx, must(q.SubmitArray(ctx, waiting, submit.Elements{})).ID))
