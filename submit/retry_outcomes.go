@@ -98,17 +98,7 @@ func (c *Client) Resubmit(ctx context.Context, original, spec task.Spec, e Eleme
 	if err != nil || !exclusive {
 		return h, err
 	}
-	_, _, err = c.SetSchedule(ctx, spec.Schedule, func(s *task.Schedule, exists bool) error {
-		if !exists {
-			return ErrNoSchedule
-		}
-		s.Task = h.id // the overlap policy applies to this task
-		return nil
-	})
-	if errors.Is(err, ErrNoSchedule) {
-		err = nil
-	}
-	return h, err
+	return h, c.recordRun(ctx, spec.Schedule, h.id)
 }
 
 // checkOverlap reports whether a schedule forbids overlapping runs. If so, it returns an error while the

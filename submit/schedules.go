@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/internal/cronsyntax"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/timetable"
@@ -193,6 +192,11 @@ func (c *Client) SetSchedule(ctx context.Context, name string, change func(s *ta
 					return err
 				}
 			}
+			if spec, _ := task.ParseSpec([]byte(now.Spec)); !now.Paused && (now.Jitter > 0 || slices.Contains(spec.Requires, task.WordWorkflow)) {
+				if _, err := c.checkMasterSupports(ctx, s, []string{task.WordWorkflow}); err != nil {
+					return err
+				}
+			}
 			return writeSchedule(ctx, s, name, now.Update(data), stat.Version, existing)
 		})
 		if err == nil {
@@ -283,27 +287,5 @@ func (c *Client) RunSchedule(ctx context.Context, name string) (*Handle, error) 
 	if s.Overlap != "" && s.Last.ID != "" && s.Last.Ended.IsZero() {
 		return nil, &RunningError{name, s.Last.ID}
 	}
-	spec, err := task.ParseSpec(s.TaskOf(name))
-	// Reject a spec that needs unknown capabilities, because parsing dropped their fields.
-	if unknown := spec.Unknown(task.Words()); err == nil && len(unknown) > 0 {
-		err = errors.New(task.UnknownText("this mw", unknown))
-	}
-	if err != nil {
-		return nil, fmt.Errorf("submit: run schedule %s: %w", name, err)
-	}
-	h, err := c.Submit(caller.Inheriting(ctx), spec)
-	if err != nil {
-		return nil, err
-	}
-	_, _, err = c.SetSchedule(ctx, name, func(s *task.Schedule, exists bool) error {
-		if !exists {
-			return ErrNoSchedule
-		}
-		s.Task = h.ID()
-		return nil
-	})
-	if errors.Is(err, ErrNoSchedule) { // the schedule was deleted in the meantime
-		err = nil
-	}
-	return h, err
+	return c.SubmitRun(ctx, s, time.Now().Truncate(time.Second), "")
 }

@@ -17,7 +17,7 @@ import (
 // If a new spec field must not be ignored by older versions, it needs a new capability.
 func Words() []string {
 	return []string{"requires", wordStdin, wordQueue, wordAfter, wordRetry, wordOnce, wordExpire, wordHeld, wordNeeds, wordAt, wordHooks, wordHeldWith, WordDrain, WordSchedule, WordArray, bulk.Capability, backlog.Capability,
-		wordShell, secret.Capability, WordAfterRetries, cronsyntax.Capability, owners.Capability, wordWorkflow}
+		wordShell, secret.Capability, WordAfterRetries, cronsyntax.Capability, owners.Capability, WordWorkflow}
 }
 
 const (
@@ -70,7 +70,7 @@ func (s Spec) WithRequires() Spec {
 		{wordHooks, s.OnSuccess != nil || s.OnFailure != nil},
 		{secret.Capability, s.usesSecrets()},
 		{WordArray, s.Array != nil},
-		{wordWorkflow, s.needsWorkflows()},
+		{WordWorkflow, s.needsWorkflows()},
 		{wordHeldWith, s.HeldWith != "" || s.Control == ControlStart},
 	} {
 		if field.used && !slices.Contains(s.Requires, field.word) {

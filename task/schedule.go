@@ -23,6 +23,9 @@ type Schedule struct {
 	// [MissedRunOnce] or [MissedSkip].
 	Missed string `json:"missed,omitempty"`
 
+	// Jitter delays the start of each run by a pseudo-random time of up to this duration.
+	Jitter Duration `json:"jitter,omitzero"`
+
 	Paused bool `json:"paused,omitempty"`
 
 	// The master maintains the remaining fields. Last is the latest due time that the master has
@@ -92,12 +95,12 @@ func (s Schedule) Validate() error {
 	if err == nil && spec.Key != "" {
 		err = errors.New("task: schedule: a recurring task cannot have an idempotency key")
 	}
-	return cmp.Or(err, spec.Validate())
+	return cmp.Or(err, spec.Validate(), s.validateRuns(spec))
 }
 
 // Update encodes s for [ParseSchedule], preserving any unknown fields of the old data.
 func (s Schedule) Update(old []byte) []byte {
-	return updateJSON(old, s, "cron", "zone", "spec", "overlap", "missed", "paused", "last", "task", "skipped", "error")
+	return updateJSON(old, s, "cron", "zone", "spec", "overlap", "missed", "jitter", "paused", "last", "task", "skipped", "error")
 }
 
 // TaskOf returns the encoded spec for one run of the schedule. The argument is the schedule's name,

@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// wordWorkflow is the capability of masters to run workflows and fan-outs, and of workers to set the
-// variables in workflowVariables.
-const wordWorkflow = "workflow"
+// WordWorkflow is the capability of masters to run workflows and fan-outs and to add jitter, and of
+// workers to set the environment variables of steps and scheduled tasks.
+const WordWorkflow = "workflow"
 
 // MaxSteps is the maximum number of steps in a workflow.
 const MaxSteps = 10_000
@@ -77,10 +77,10 @@ func (s Spec) Source(each Each) ID {
 // AwaitsItems reports whether the task is a fan-out that the master has not turned into an array yet.
 func (s Spec) AwaitsItems() bool { return s.Array == nil && s.Source(EachItem) != "" }
 
-// workflowVariables lists the environment variables that only workers with wordWorkflow set.
+// workflowVariables lists the environment variables that only workers with WordWorkflow set.
 var workflowVariables = []string{"MW_STEPS", "MW_WORKFLOW_ID", "MW_SCHEDULED_TIME"}
 
-// needsWorkflows reports whether the spec requires wordWorkflow. An ordinary step does not, so that
+// needsWorkflows reports whether the spec requires WordWorkflow. An ordinary step does not, so that
 // older workers can run it.
 func (s Spec) needsWorkflows() bool {
 	mentions := func(text string) bool {

@@ -55,7 +55,7 @@ func (p *spareAfterDirs) take(matches func(*spareAfterDir) bool) *spareAfterDir 
 // releaseAfterDir removes an attempt's $MW_AFTER directory, or keeps it for the array's next unit.
 func (d *directory) releaseAfterDir(a *attempt) {
 	if a.unit == nil || !isUntouched(a.afterDir) {
-		d.removeTree(a.afterDir)
+		d.removeAfterDir(a.afterDir)
 		return
 	}
 	s := &spareAfterDir{a.tree, a.task, a.afterDir}
@@ -67,7 +67,7 @@ func (d *directory) releaseAfterDir(a *attempt) {
 
 func (d *directory) removeSpareAfterDirs(matches func(*spareAfterDir) bool) {
 	for s := d.spareAfter.take(matches); s != nil; s = d.spareAfter.take(matches) {
-		d.removeTree(s.path)
+		d.removeAfterDir(s.path)
 	}
 }
 
@@ -87,6 +87,11 @@ func (w *Worker) prepareAfterDir(ctx context.Context, a *attempt) error {
 	}
 	reader := dependencyReader{s: a.tasks, dir: a.afterDir, session: a.session, retries: &w.retries, servers: w.cfg.Coordinator.Servers}
 	err := reader.write(ctx, a.spec.After)
+	if dir := a.stepsDir(); err == nil && dir != "" {
+		if err = output.RemoveTree(dir); err == nil {
+			err = reader.linkSteps(ctx, dir, a.spec.After, w.dir.runAs)
+		}
+	}
 	if err == nil && a.unit != nil {
 		err = os.Chtimes(a.afterDir, time.Time{}, untouchedTime)
 	}

@@ -36,6 +36,7 @@ const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bi
 //	MW_INDEX     the index of an array element; see package array
 //	MW_DEADLINE  the attempt's deadline in RFC 3339 format, if any
 //
+// A step also gets MW_WORKFLOW_ID and MW_STEPS, and a scheduled task gets MW_SCHEDULED_TIME.
 // A hook also gets MW_ENDED_OUTPUT; see writeEndedOutput.
 //
 // Package gpu adds the variables that list a task's GPUs.
@@ -51,13 +52,19 @@ func environ(base []string, a *attempt, dir string, deadline time.Time) []string
 		env = append(env, "TRACEPARENT="+a.trace.Traceparent())
 	}
 	env = appendVariables(env, a.gpus.Environ())
-	var until string
+	var until, scheduled string
+	if at := a.spec.ScheduledAt; !at.IsZero() {
+		scheduled = at.Format(time.RFC3339)
+	}
 	if !deadline.IsZero() {
 		until = deadline.UTC().Format(time.RFC3339Nano)
 	}
 	for _, own := range [...]struct{ name, value string }{
 		{"MW_AFTER=", a.afterDir},
 		{"MW_DEADLINE=", until},
+		{"MW_SCHEDULED_TIME=", scheduled},
+		{"MW_STEPS=", a.stepsDir()},
+		{"MW_WORKFLOW_ID=", string(a.spec.StepOf)},
 		{"MW_ENDED_OUTPUT=", a.endedOutput},
 		{"MW_HANDLER=", a.spec.Handler},
 		{"MW_NAME=", a.spec.Name},

@@ -56,6 +56,13 @@ type Task struct {
 	// per task ID. It is "" if the task has no dependencies.
 	After string
 
+	// Steps is the path of a directory with the same results under the names of their steps. It is ""
+	// unless the task is a step of a workflow and has dependencies.
+	Steps string
+
+	// ScheduledAt is the time for which a schedule submitted the task or its workflow, or zero.
+	ScheduledAt time.Time
+
 	// Secrets holds the values of the task's secrets, under the keys of [task.Spec].Secrets. The
 	// worker masks them in the handler's output, result, progress and error, but not in its logs.
 	Secrets map[string]string
@@ -117,7 +124,7 @@ func (w *Worker) runHandler(ctx context.Context, a *attempt, deadline time.Time)
 	t := Task{
 		ID: a.task, Name: a.spec.Name, Key: a.submitKey(), IdempotencyKey: a.idempotencyKey(), Payload: a.spec.Payload, Attempt: a.number,
 		Fence: a.fence, Worker: a.instance, Deadline: deadline, GPUs: a.gpus.IDs,
-		After: a.afterDir, Array: a.unit != nil, Index: a.index(), Secrets: maps.Clone(a.secrets), state: &state,
+		After: a.afterDir, Steps: a.stepsDir(), ScheduledAt: a.spec.ScheduledAt, Array: a.unit != nil, Index: a.index(), Secrets: maps.Clone(a.secrets), state: &state,
 	}
 	if task.CheckOwner(a.spec.Owner) == nil { // the tasks that the handler submits get the same owner
 		ctx = caller.With(ctx, caller.Identity{Name: a.spec.Owner})

@@ -60,7 +60,7 @@ func (d *directory) removeResults(a *attempt) {
 
 // trimAttemptSuffix removes the suffix from the name of a per-attempt file.
 func trimAttemptSuffix(name string) string {
-	for _, suffix := range []string{stdinSuffix, resultSuffix, afterSuffix, endedSuffix} {
+	for _, suffix := range []string{stdinSuffix, resultSuffix, afterSuffix, stepsSuffix, endedSuffix} {
 		name = strings.TrimSuffix(name, suffix)
 	}
 	return name

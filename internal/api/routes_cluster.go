@@ -94,6 +94,10 @@ var (
 		Name: "runSchedule", Method: "POST", Path: "/v1/schedules/{name}/run", Role: auth.User, OwnSchedule: true, Once: true, Status: http.StatusCreated,
 		Summary: "Submit a schedule's task immediately",
 	}
+	Backfill = Stream[Named[ops.Backfill], ops.BackfillRun, None]{
+		Name: "backfill", Method: "POST", Path: "/v1/schedules/{name}/backfill", Role: auth.User, OwnSchedule: true, Once: true,
+		Summary: "Submit runs of a schedule for past times, and stream one report per time",
+	}
 	DeleteSchedule = Call[Name, None]{
 		Name: "deleteSchedule", Method: "DELETE", Path: "/v1/schedules/{name}", Role: auth.User, OwnSchedule: true, Once: true,
 		Summary: "Delete a schedule",
@@ -187,14 +191,16 @@ type Schedules struct {
 	Schedules []ops.Schedule `json:"schedules"`
 }
 
-// A ScheduleRequest defines a recurring task. Exactly one of "task" and "spec" is required.
+// A ScheduleRequest defines a recurring task. Exactly one of "task", "workflow" and "spec" is required.
 type ScheduleRequest struct {
-	Cron    string       `json:"cron" doc:"A cron expression, or a text such as @every 10m."`
-	Zone    string       `json:"zone,omitempty" doc:"An IANA time zone. Default: UTC."`
-	Overlap string       `json:"overlap,omitempty" doc:"What happens while the previous task is unfinished: skip, queue or replace."`
-	Missed  string       `json:"missed,omitempty" doc:"What happens to overdue runs: run_once or skip."`
-	Task    *TaskRequest `json:"task,omitempty"`
-	Spec    *task.Spec   `json:"spec,omitempty" doc:"The task in its stored form."`
+	Cron     string       `json:"cron" doc:"A cron expression, or a text such as @every 10m."`
+	Zone     string       `json:"zone,omitempty" doc:"An IANA time zone. Default: UTC."`
+	Overlap  string       `json:"overlap,omitempty" doc:"What happens while the previous task is unfinished: skip, queue or replace."`
+	Missed   string       `json:"missed,omitempty" doc:"What happens to overdue runs: run_once or skip."`
+	Jitter   Duration     `json:"jitter,omitempty" doc:"Delay each run by a random time of up to this duration."`
+	Workflow *Workflow    `json:"workflow,omitempty"`
+	Task     *TaskRequest `json:"task,omitempty"`
+	Spec     *task.Spec   `json:"spec,omitempty" doc:"The task in its stored form."`
 }
 
 // Replaced holds the previous schedule, if there was a different one.

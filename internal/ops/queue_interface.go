@@ -140,6 +140,7 @@ type Schedules interface {
 	PauseSchedule(ctx context.Context, name string, duration time.Duration) error
 	ResumeSchedule(ctx context.Context, name string) error
 	RunSchedule(ctx context.Context, name string) (Ref, error)
+	Backfill(ctx context.Context, name string, b Backfill, report func(BackfillRun) error) error
 	DeleteSchedule(ctx context.Context, name string) error
 }
 

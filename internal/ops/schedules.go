@@ -21,18 +21,19 @@ const (
 
 // ScheduleStatus holds the recorded facts about a schedule. Its JSON form is the released output of "mw cron".
 type ScheduleStatus struct {
-	Name    string      `json:"name"`
-	Owner   string      `json:"owner,omitempty"`
-	Cron    string      `json:"cron"`
-	Zone    string      `json:"zone,omitempty"`
-	Overlap string      `json:"overlap,omitempty"`
-	Missed  string      `json:"missed,omitempty"`
-	Paused  bool        `json:"paused"`           // The schedule is paused indefinitely.
-	Broken  string      `json:"broken,omitempty"` // Why the schedule is invalid.
-	Next    []time.Time `json:"next"`
-	Last    time.Time   `json:"last,omitzero"`    // The last scheduled time that the master processed.
-	Skipped time.Time   `json:"skipped,omitzero"` // The last scheduled time that created no task.
-	Error   string      `json:"error,omitempty"`  // Why the last run could not create its task.
+	Name    string        `json:"name"`
+	Owner   string        `json:"owner,omitempty"`
+	Cron    string        `json:"cron"`
+	Zone    string        `json:"zone,omitempty"`
+	Overlap string        `json:"overlap,omitempty"`
+	Missed  string        `json:"missed,omitempty"`
+	Jitter  task.Duration `json:"jitter,omitzero"`
+	Paused  bool          `json:"paused"`           // The schedule is paused indefinitely.
+	Broken  string        `json:"broken,omitempty"` // Why the schedule is invalid.
+	Next    []time.Time   `json:"next"`
+	Last    time.Time     `json:"last,omitzero"`    // The last scheduled time that the master processed.
+	Skipped time.Time     `json:"skipped,omitzero"` // The last scheduled time that created no task.
+	Error   string        `json:"error,omitempty"`  // Why the last run could not create its task.
 }
 
 // A Schedule is the view of a recurring task.
@@ -51,7 +52,7 @@ func newSchedule(s submit.Schedule) Schedule {
 	spec, _ := task.ParseSpec([]byte(s.Spec)) // An invalid spec is already reported by s.Err.
 	v := Schedule{
 		ScheduleStatus: ScheduleStatus{
-			Name: s.Name, Owner: spec.Owner, Cron: s.Cron, Zone: s.Zone, Overlap: s.Overlap, Missed: s.Missed, Paused: s.Paused,
+			Name: s.Name, Owner: spec.Owner, Cron: s.Cron, Zone: s.Zone, Overlap: s.Overlap, Missed: s.Missed, Jitter: s.Jitter, Paused: s.Paused,
 			Next: views(s.Next, time.Time.UTC), Last: s.Schedule.Last.UTC(), Skipped: s.Skipped.UTC(), Error: s.Error,
 		},
 		State: ScheduleActive, Spec: withoutPlan(spec), Command: jobscript.Text(spec),
@@ -115,10 +116,11 @@ func retime(s *task.Schedule, cron, zone string) {
 
 // Timing defines when a schedule runs. Nil fields stay unchanged.
 type Timing struct {
-	Cron    string  `json:"cron"`
-	Zone    string  `json:"zone"`
-	Overlap *string `json:"overlap,omitempty"`
-	Missed  *string `json:"missed,omitempty"`
+	Cron    string         `json:"cron"`
+	Zone    string         `json:"zone"`
+	Overlap *string        `json:"overlap,omitempty"`
+	Missed  *string        `json:"missed,omitempty"`
+	Jitter  *task.Duration `json:"jitter,omitempty"`
 }
 
 // Reschedule changes the timing of an existing schedule and keeps its spec.
@@ -127,6 +129,7 @@ func (d Direct) Reschedule(ctx context.Context, name string, t Timing) error {
 		retime(s, t.Cron, t.Zone)
 		setIf(&s.Overlap, t.Overlap)
 		setIf(&s.Missed, t.Missed)
+		setIf(&s.Jitter, t.Jitter)
 		return s.Validate()
 	})
 	return d.audit(ctx, err, "cron add", name, settingsText(t))

@@ -2,6 +2,7 @@ package workflow
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -32,6 +33,27 @@ func PrepareHooks(spec task.Spec) task.Spec {
 		spec.Queue = plan[0].Spec.Queue
 	}
 	return spec.WithParams(spec.Workflow.Params)
+}
+
+// Recurring returns the spec that a schedule stores for a task with the given element data. A schedule
+// has only one spec, so an array with such data becomes the only step of a workflow.
+func Recurring(spec task.Spec, values [][]byte, chosen []array.Range) task.Spec {
+	if len(values)+len(chosen) == 0 {
+		return spec
+	}
+	step := task.Step{Name: "array", Spec: spec, Values: values, Chosen: Chosen(chosen)}
+	return task.Spec{Owner: spec.Owner, Workflow: &task.Workflow{Plan: []task.Step{step}}}
+}
+
+// FileName returns the name of a step's entry in $MW_STEPS, or "" if the step's name is too long.
+func FileName(step string) string {
+	if step = strings.ReplaceAll(step, "/", "%2F"); step == "." || step == ".." {
+		return strings.ReplaceAll(step, ".", "%2E")
+	}
+	if len(step) > 255 {
+		return ""
+	}
+	return step
 }
 
 // Ranges converts [task.Step].Chosen.

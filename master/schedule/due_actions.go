@@ -47,7 +47,7 @@ func (b *Book) Steps(now time.Time, most int) (steps []Step) {
 		if ok {
 			s.Name, s.Old, s.Version = e.name, e.Data, e.Version
 			if s.Kind == Submit {
-				s.Spec = s.Record.TaskOf(e.name)
+				s.Spec = s.Record.RunAt(e.name, s.Record.Last.In(e.table.Zone()))
 			}
 			e.busy = true
 			steps = append(steps, s)

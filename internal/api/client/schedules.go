@@ -26,7 +26,7 @@ func (c *Client) PutSchedule(ctx context.Context, name string, s task.Schedule) 
 	if err != nil {
 		return nil, err
 	}
-	out, err := call(ctx, c, api.PutSchedule, named(name, api.ScheduleRequest{Cron: s.Cron, Zone: s.Zone, Overlap: s.Overlap, Missed: s.Missed, Spec: &spec}))
+	out, err := call(ctx, c, api.PutSchedule, named(name, api.ScheduleRequest{Cron: s.Cron, Zone: s.Zone, Overlap: s.Overlap, Missed: s.Missed, Jitter: api.Duration(s.Jitter), Spec: &spec}))
 	return out.Replaced, err
 }
 
@@ -48,6 +48,12 @@ func (c *Client) ResumeSchedule(ctx context.Context, name string) error {
 // RunSchedule implements [ops.Schedules].
 func (c *Client) RunSchedule(ctx context.Context, name string) (ops.Ref, error) {
 	return call(ctx, c, api.RunSchedule, api.Name{Name: name})
+}
+
+// Backfill implements [ops.Schedules].
+func (c *Client) Backfill(ctx context.Context, name string, b ops.Backfill, report func(ops.BackfillRun) error) error {
+	_, err := stream(ctx, c, api.Backfill, fixed(named(name, b)), report)
+	return err
 }
 
 // DeleteSchedule implements [ops.Schedules].

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/workflow"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/timetable"
@@ -41,6 +42,9 @@ func (s *Server) routeSchedules() {
 	handle(s, api.RunSchedule, func(c *call, ctx context.Context, in api.Name) (ops.Ref, error) {
 		return c.queue.RunSchedule(ctx, in.Name)
 	})
+	handleStream(s, api.Backfill, func(c *call, ctx context.Context, in api.Named[ops.Backfill], send func(ops.BackfillRun) error) (api.None, error) {
+		return acknowledge(c.queue.Backfill(ctx, in.Name, in.Body, send))
+	})
 	handle(s, api.DeleteSchedule, func(c *call, ctx context.Context, in api.Name) (api.None, error) {
 		return acknowledge(c.queue.DeleteSchedule(ctx, in.Name))
 	})
@@ -64,8 +68,12 @@ func (c *call) checkScheduleOwner(ctx context.Context, name string) error {
 func (c *call) putSchedule(ctx context.Context, in api.Named[api.ScheduleRequest]) (out api.Replaced, err error) {
 	var spec task.Spec
 	switch request := in.Body; {
-	case (request.Task == nil) == (request.Spec == nil):
-		return out, invalidf(`give either "task" or "spec"`)
+	case (request.Task == nil) == (request.Spec == nil) != (request.Workflow != nil) || request.Task != nil && request.Spec != nil:
+		return out, invalidf(`give exactly one of "task", "workflow" and "spec"`)
+	case request.Workflow != nil:
+		if spec, err = c.parseWorkflow(ctx, *request.Workflow); err != nil {
+			return out, err
+		}
 	case request.Spec != nil:
 		spec = *request.Spec
 	default:
@@ -73,14 +81,14 @@ func (c *call) putSchedule(ctx context.Context, in api.Named[api.ScheduleRequest
 		if err != nil {
 			return out, err
 		}
-		spec = m.Spec
+		spec = workflow.Recurring(m.Spec, m.Elements.Values, m.Elements.Chosen)
 	}
 	if err := c.admitSpec(ctx, spec); err != nil {
 		return out, err
 	}
 	s := task.Schedule{
 		Cron: strings.Join(strings.Fields(in.Body.Cron), " "), Zone: in.Body.Zone, Overlap: in.Body.Overlap, Missed: in.Body.Missed,
-		Spec: task.Inline(spec.WithRequires().Encode()),
+		Jitter: task.Duration(in.Body.Jitter), Spec: task.Inline(spec.WithRequires().Encode()),
 	}
 	if _, err := timetable.Parse(s.Cron, s.Zone); err != nil {
 		return out, invalid(err)

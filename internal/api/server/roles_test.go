@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"encoding/json"
 	"flag"
 	"fmt"
 	"os"
@@ -36,6 +37,9 @@ const putSchedule = `PUT /v1/schedules/alice {"cron":"@every 24h","task":{"run":
 var samples = map[string]sample{
 	"submitTasks":         {body: `{"run":"true","after":"ID"}`},
 	"submitWorkflow":      {body: `{"tasks":{"a":{"run":"true","after":"ID"},"b":{"run":"true","after":"a"}}}`},
+	"submitWorkflowSpec":  {body: `{"workflow":{"plan":[{"name":"a","spec":{"shell":"true","after":[{"task":"ID"}]}}]}}`},
+	"listSteps":           {target: "workflow"},
+	"backfill":            {body: `{"from":"2020-01-01T00:00:00Z","to":"2020-01-02T00:00:00Z","dry_run":true}`},
 	"submitSpecs":         {body: `{"specs":[{"shell":"true","after":[{"task":"ID"}]}]}`},
 	"submitArraySpec":     {body: `{"spec":{"shell":"true","array":{"count":1},"after":[{"task":"ID"}]}}`},
 	"submitGroup":         {body: `{"members":[{"name":"a","spec":{"shell":"true","after":[{"task":"ID"}]}}]}`},
@@ -88,6 +92,9 @@ func TestRoles(t *testing.T) {
 		"array":   f.run("alice", `{"run":"echo {} | tee $MW_RESULT >&2; false","values":["`+canary+`"]}`),
 		"running": f.submit("alice", `{"run":"'`+must(os.Executable())+`' report \"0.5 $A\"; exec sleep 600",`+private+`}`),
 	}
+	var w api.SubmittedWorkflow
+	must(0, json.Unmarshal([]byte(f.send("alice", "POST /v1/workflows", `{"params":{"p":"`+canary+`"},"tasks":{"a":{"run":"echo $p",`+private+`}}}`).text), &w))
+	shared["workflow"] = w.ID
 	for f.send("alice", "GET /v1/tasks/"+shared["running"].Short()+"/progress", "").StatusCode != 200 {
 		<-time.After(10 * time.Millisecond) // The test's timeout is the deadline.
 	}

@@ -24,7 +24,7 @@ func CronCommand() *cli.Command {
 		Name:  "cron",
 		Usage: "manage recurring tasks (cron schedules)",
 		UsageText: "mw cron [ls]\n   mw cron add NAME 'TIMES' [flags] -- PROGRAM [ARGUMENT]…\n   mw cron add NAME 'TIMES' [flags] 'COMMAND LINE'\n" +
-			"   mw cron add NAME 'TIMES'\n   mw cron show|pause|resume|run|rm NAME",
+			"   mw cron add NAME 'TIMES' [flags] --file FILE\n   mw cron add NAME 'TIMES'\n   mw cron show|history|backfill|pause|resume|run|rm NAME\n   mw cron import FILE",
 		Description: `A schedule submits a task at each scheduled time. "mw ps --name NAME" lists
 these tasks. Schedules are stored in the coordination service and run by the
 active master. Each run submits exactly one task, even during a failover.
@@ -49,6 +49,9 @@ Examples:
 			},
 			cronAddCommand(),
 			cronShowCommand(),
+			cronHistoryCommand(),
+			cronBackfillCommand(),
+			cronImportCommand(),
 			cronPauseCommand(),
 			cronResumeCommand(),
 			{
@@ -204,6 +207,6 @@ func newScheduleJSON(s ops.Schedule) scheduleJSON {
 
 // scheduleFlags returns the flags of "mw submit" that also apply to a recurring task.
 func scheduleFlags() []cli.Flag {
-	excluded := []string{"param", "id-only", "each", "each-from", "file", "dry-run", "schema", "array", "ordered", "tag", "max-fails", "detach", "wait-if-full", "follow", "stdin", "name", "key", "key-for", "unique", "at", "in", "after", "after-any", "after-failed"}
+	excluded := []string{"id-only", "each-from", "after-each", "dry-run", "schema", "ordered", "tag", "detach", "wait-if-full", "follow", "stdin", "name", "key", "key-for", "unique", "at", "in", "after", "after-any", "after-failed"}
 	return slices.DeleteFunc(SubmitCommand().Flags, func(f cli.Flag) bool { return slices.Contains(excluded, f.Names()[0]) })
 }

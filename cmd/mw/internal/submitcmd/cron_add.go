@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/localzone"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/workflow"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/timetable"
@@ -21,11 +22,10 @@ import (
 )
 
 func cronAddCommand() *cli.Command {
-	const category = "Times"
 	return &cli.Command{
 		Name: "add", Usage: "create or replace a schedule, or change its times",
 		UsageText: "mw cron add NAME 'TIMES' [flags] PROGRAM [ARGUMENT]…\n   mw cron add NAME 'TIMES' [flags] 'COMMAND LINE'\n" +
-			"   mw cron add NAME 'TIMES' [--zone ZONE] [--overlap RULE] [--missed RULE]",
+			"   mw cron add NAME 'TIMES' [flags] --file FILE\n   mw cron add NAME 'TIMES' [--zone ZONE] [--overlap RULE] [--missed RULE]",
 		Description: `TIMES is a cron expression: minute, hour, day of month, month and day of week.
 '0 3 * * *' runs every night at 3:00, and '*/10 8-17 * * MON-FRI' runs every ten
 minutes during working hours. An optional sixth field, placed first, sets the
@@ -38,7 +38,9 @@ Expressions with * in the minute or hour field simply follow the clock.
 
 If a schedule named NAME exists, it is replaced and a notice is printed. If you
 give no command, only the times change; the command and its flags are kept. The
-flags of "mw submit" that apply to a recurring task are accepted too.
+flags of "mw submit" that apply to a recurring task are accepted too,
+including --file, --array and --script. Each run receives its scheduled time in
+MW_SCHEDULED_TIME.
 
 Examples:
    mw cron add nightly '0 3 * * *' --overlap skip --retries 2 --need tape \
@@ -46,12 +48,19 @@ Examples:
    mw cron add nightly '30 4 * * *'       move the same schedule to 4:30
    mw cron add report '30 7 * * MON' --zone Europe/Berlin 'make | mail boss'
    mw cron add poll '@every 90s' --expire 80s --here ./poll`,
-		Flags: append([]cli.Flag{
-			&cli.StringFlag{Category: category, Name: "zone", Usage: "interpret TIMES in the time zone `ZONE`, such as Europe/Berlin", DefaultText: "this machine's time zone"},
-			&cli.StringFlag{Category: category, Name: "overlap", Usage: "what to do if the previous task has not finished: `RULE` is skip (omit this run), queue (start after that task) or replace (cancel that task first)", DefaultText: "both run"},
-			&cli.StringFlag{Category: category, Name: "missed", Usage: "how to handle runs that were missed while no master was active: `RULE` is run-once (submit one task for all missed runs) or skip", DefaultText: "run-once"},
-		}, scheduleFlags()...),
+		Flags:  append(timingFlags(), scheduleFlags()...),
 		Action: addSchedule,
+	}
+}
+
+// timingFlags returns the flags that control when a schedule submits its tasks.
+func timingFlags() []cli.Flag {
+	const category = "Times"
+	return []cli.Flag{
+		&cli.StringFlag{Category: category, Name: "zone", Usage: "interpret TIMES in the time zone `ZONE`, such as Europe/Berlin", DefaultText: "this machine's time zone"},
+		&cli.StringFlag{Category: category, Name: "overlap", Usage: "what to do if the previous task has not finished: `RULE` is skip (omit this run), queue (start after that task) or replace (cancel that task first)", DefaultText: "both run"},
+		&cli.StringFlag{Category: category, Name: "missed", Usage: "how to handle runs that were missed while no master was active: `RULE` is run-once (submit one task for all missed runs) or skip", DefaultText: "run-once"},
+		&cli.DurationFlag{Category: category, Name: "jitter", Usage: "delay each run by a random time of up to `D`", DefaultText: "none"},
 	}
 }
 
@@ -79,7 +88,7 @@ func addSchedule(c *cli.Context) error {
 	if c.IsSet("script") && scriptOf(c) == nil {
 		return submitScript(c)
 	}
-	if c.NArg() == 0 && !c.IsSet("handler") {
+	if c.NArg() == 0 && !c.IsSet("handler") && !c.IsSet("file") {
 		return reschedule(c, first)
 	}
 	schedule, err := parseSchedule(c, first)
@@ -136,27 +145,47 @@ func parseSchedule(c *cli.Context, first cronArgs) (task.Schedule, error) {
 	if err != nil {
 		return s, err
 	}
-	spec, err := ParseSpec(c, cmdline.Argv(c))
+	readSpec := scheduledTask
+	if c.IsSet("file") {
+		readSpec = scheduledWorkflow
+	}
+	spec, err := readSpec(c)
 	if err != nil {
 		return s, err
-	}
-	if spec.Shell == fromStdin {
-		return s, cmdline.Usagef(c, "a schedule cannot read commands from stdin (-)")
-	}
-	if script := scriptOf(c); script != nil {
-		if script.job != nil && script.job.Singleton {
-			return s, cmdline.Usagef(c, "%s uses --dependency=singleton; for a schedule, use --overlap queue instead", script.Name)
-		}
-		if err := script.complete(c, &spec, submit.Elements{}); err != nil {
-			return s, err
-		}
-		spec.Name = "" // Clear the name, because the tasks are named after the schedule.
 	}
 	s.Spec = task.Inline(spec.WithRequires().Encode())
 	if err := s.Validate(); err != nil {
 		return s, cmdline.Usagef(c, "%v", err)
 	}
 	return s, nil
+}
+
+// scheduledTask reads the command, script or array of "mw cron add".
+func scheduledTask(c *cli.Context) (task.Spec, error) {
+	spec, err := ParseSpec(c, cmdline.Argv(c))
+	if err != nil {
+		return spec, err
+	}
+	if isTyped(c, "param") {
+		return spec, cmdline.Usagef(c, "--param requires --file")
+	}
+	elements, err := readArray(c, &spec)
+	if err != nil {
+		return spec, err
+	}
+	if spec.Shell == fromStdin {
+		return spec, cmdline.Usagef(c, "a schedule cannot read commands from stdin (-)")
+	}
+	if script := scriptOf(c); script != nil {
+		if script.job != nil && script.job.Singleton {
+			return spec, cmdline.Usagef(c, "%s uses --dependency=singleton; for a schedule, use --overlap queue instead", script.Name)
+		}
+		if err := script.complete(c, &spec, elements); err != nil {
+			return spec, err
+		}
+		spec.Name = "" // Clear the name, because the tasks are named after the schedule.
+	}
+	return workflow.Recurring(spec, elements.Values, elements.Chosen), nil
 }
 
 // parseTimes parses the command line into a schedule that has no task spec yet. The time zone comes
@@ -181,6 +210,14 @@ func parseTimes(c *cli.Context, first cronArgs, zone string) (s task.Schedule, e
 	if table.Next(time.Now()).IsZero() {
 		return s, cmdline.Usagef(c, "%q does not match any future time", s.Cron)
 	}
+	s.Jitter = task.Duration(c.Duration("jitter"))
+	for i, at := 0, table.Next(time.Now()); i < 10 && s.Jitter != 0; i++ {
+		next := table.Next(at)
+		if gap := next.Sub(at); s.Jitter < 0 || gap > 0 && time.Duration(s.Jitter) >= gap {
+			return s, cmdline.Usagef(c, "--jitter is %s, must be shorter than the time between two runs, and not negative", c.Duration("jitter"))
+		}
+		at = next
+	}
 	switch missed := c.String("missed"); missed {
 	case "", "run-once":
 	case task.MissedSkip:
@@ -198,7 +235,7 @@ func parseTimes(c *cli.Context, first cronArgs, zone string) (s task.Schedule, e
 // given. The schedule keeps its command and task flags.
 func reschedule(c *cli.Context, first cronArgs) error {
 	if name := firstTaskFlag(c); name != "" {
-		return cmdline.Usagef(c, "--%s needs a command; without a command, only --zone, --overlap and --missed can be changed", name)
+		return cmdline.Usagef(c, "--%s needs a command; without a command, only --zone, --overlap, --missed and --jitter can be changed", name)
 	}
 	if _, err := parseTimes(c, first, "UTC"); err != nil { // Validate before connecting.
 		return err
@@ -225,6 +262,9 @@ func reschedule(c *cli.Context, first cronArgs) error {
 	}
 	if c.IsSet("missed") {
 		timing.Missed = &times.Missed
+	}
+	if c.IsSet("jitter") {
+		timing.Jitter = &times.Jitter
 	}
 	if err := client.Reschedule(c.Context, first.name, timing); err != nil {
 		return err

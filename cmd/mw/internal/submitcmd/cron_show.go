@@ -64,6 +64,9 @@ func showSchedule(c *cli.Context, s ops.Schedule, now time.Time) error {
 	}
 	field("overlap", cmp.Or(s.Overlap, "both run"))
 	field("missed", strings.ReplaceAll(cmp.Or(s.Missed, task.MissedRunOnce), "_", "-"))
+	if s.Jitter > 0 {
+		field("jitter", cmdline.DurationArg(time.Duration(s.Jitter)))
+	}
 	if s.Task != nil {
 		field("last task", fmt.Sprintf("%s, %s", s.Task.ID, lastText(s, now)))
 	}
@@ -93,6 +96,10 @@ func specFields(spec task.Spec, field func(name, value string)) error {
 	}
 	field("on success", view.HookText(ops.Task{}, spec.OnSuccess))
 	field("on failure", view.HookText(ops.Task{}, spec.OnFailure))
+	if w := spec.Workflow; w != nil {
+		field("params", console.Abbreviate(console.FormatPairs(w.Params), 400))
+		spec.Workflow = nil
+	}
 	spec.Shell, spec.Argv, spec.Dir, spec.Requires, spec.Owner = "", nil, "", nil, ""
 	spec.Queue, spec.Needs, spec.On, spec.Retries, spec.OnSuccess, spec.OnFailure = "", nil, nil, 0, nil, nil
 	rest, err := json.Marshal(view.NewSpecJSON(spec, false))

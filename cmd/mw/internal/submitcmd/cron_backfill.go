@@ -1,0 +1,93 @@
+package submitcmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/urfave/cli/v2"
+)
+
+func cronBackfillCommand() *cli.Command {
+	return &cli.Command{
+		Name: "backfill", Usage: "run a schedule for past times", UsageText: "mw cron backfill NAME --from TIME [--to TIME] [flags]",
+		Description: `Submits one run for each scheduled time in the period, at most 1,000, and prints
+each run's ID and time. The run receives that time in MW_SCHEDULED_TIME. Times
+that have a successful or unfinished run are omitted, so it is safe to repeat
+the command. If the schedule has an --overlap rule, the runs start one after
+another.
+
+TIME is a date, or a date and time, in the schedule's time zone. Both ends are
+inclusive, and a date in --to means the end of that day.
+
+Example:
+   mw cron backfill nightly --from 2027-01-01 --to 2027-01-05`,
+		Flags: append([]cli.Flag{
+			&cli.StringFlag{Name: "from", Usage: "start the period at `TIME`"},
+			&cli.StringFlag{Name: "to", Usage: "end the period at `TIME`", DefaultText: "now"},
+			&cli.BoolFlag{Name: "all", Usage: "also run the times that have already succeeded"},
+			&cli.BoolFlag{Name: "dry-run", Usage: "print the times without submitting anything"},
+		}, cmdline.ServiceFlags()...),
+		Action: cmdline.FlagsAfterName(func(c *cli.Context) error {
+			if !c.IsSet("from") {
+				return cmdline.Usagef(c, "backfill needs --from")
+			}
+			return withSchedule(c, func(client ops.Queue, name string) error { return backfill(c, client, name) })
+		}),
+	}
+}
+
+func backfill(c *cli.Context, client ops.Queue, name string) error {
+	s, err := client.Schedule(c.Context, name)
+	if err != nil {
+		return err
+	}
+	zone, err := time.LoadLocation(s.Zone)
+	if err != nil {
+		return err
+	}
+	b := ops.Backfill{To: time.Now(), All: c.Bool("all"), DryRun: c.Bool("dry-run")}
+	if b.From, err = readPeriodEnd(c, "from", zone); err == nil && c.IsSet("to") {
+		b.To, err = readPeriodEnd(c, "to", zone)
+	}
+	if err != nil {
+		return err
+	}
+	omitted := 0
+	err = client.Backfill(c.Context, name, b, func(run ops.BackfillRun) (err error) {
+		if run.Exists {
+			omitted++
+		} else {
+			_, err = fmt.Fprintln(c.App.Writer, cmp.Or(run.Task, "-"), run.At.Format(time.RFC3339))
+		}
+		return err
+	})
+	if omitted > 0 {
+		console.Notef("%d omitted because of a successful or unfinished run; --all repeats successful runs", omitted)
+	}
+	if _, invalid := errors.AsType[ops.InvalidError](err); invalid {
+		return cmdline.Usagef(c, "%v", err)
+	}
+	return err
+}
+
+// readPeriodEnd parses --from or --to.
+func readPeriodEnd(c *cli.Context, flag string, zone *time.Location) (time.Time, error) {
+	text := strings.ToUpper(strings.Join(strings.Fields(c.String(flag)), " "))
+	if at, ok := parseAny(zonedLayouts, text); ok {
+		return at, nil
+	}
+	wall, ok := parseAny(dateLayouts, text)
+	if !ok {
+		return wall, cmdline.Usagef(c, "--%s: invalid time %q: use a form such as 2027-01-05 or '2027-01-05 03:00'", flag, c.String(flag))
+	}
+	if flag == "to" && len(text) == len(time.DateOnly) {
+		wall = wall.Add(24*time.Hour - 1)
+	}
+	return time.Date(wall.Year(), wall.Month(), wall.Day(), wall.Hour(), wall.Minute(), wall.Second(), wall.Nanosecond(), zone), nil
+}

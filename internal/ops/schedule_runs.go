@@ -1,0 +1,131 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/timetable"
+)
+
+// ScheduleRuns yields the tasks that a schedule has submitted and their retries, newest first. The
+// schedule may have been deleted.
+func ScheduleRuns(ctx context.Context, q Queue, name string) iter.Seq2[Task, error] {
+	return func(yield func(Task, error) bool) {
+		s, missing := q.Schedule(ctx, name)
+		if missing != nil && !errors.Is(missing, submit.ErrNoSchedule) {
+			yield(Task{}, missing)
+			return
+		}
+		for t, err := range q.All(ctx, submit.Query{Name: cmp.Or(s.Spec.Name, name), NoControl: true}) {
+			if err != nil || t.Spec.Schedule == name {
+				if missing = nil; !yield(t, err) {
+					return
+				}
+			}
+		}
+		if missing != nil {
+			yield(Task{}, missing)
+		}
+	}
+}
+
+// A Backfill selects past times of a schedule to run.
+type Backfill struct {
+	From   time.Time `json:"from"`
+	To     time.Time `json:"to"`                // Inclusive. Times in the future never run.
+	All    bool      `json:"all,omitempty"`     // Also run the times that have already succeeded.
+	DryRun bool      `json:"dry_run,omitempty"` // Submit nothing.
+}
+
+// A BackfillRun reports on one scheduled time of a [Backfill].
+type BackfillRun struct {
+	At     time.Time `json:"at"`
+	Task   task.ID   `json:"task,omitempty"`   // Empty in a dry run, unless Exists is true.
+	Exists bool      `json:"exists,omitempty"` // Nothing was submitted, because Task has succeeded or is unfinished.
+}
+
+// maxBackfill is the maximum number of scheduled times in one backfill.
+const maxBackfill = 1000
+
+// Backfill submits one run of a schedule for each selected time that has no successful or unfinished
+// run, oldest first. It is therefore safe to repeat. If the schedule has an overlap policy, each run
+// waits for the previous run.
+func (d Direct) Backfill(ctx context.Context, name string, b Backfill, report func(BackfillRun) error) error {
+	s, err := d.Client.Schedule(ctx, name)
+	if err = cmp.Or(err, s.Err); err != nil {
+		return err
+	}
+	times, err := b.times(s, time.Now())
+	if err != nil {
+		return err
+	}
+	existing := make(map[int64]task.ID)
+	for t, err := range ScheduleRuns(ctx, d, name) {
+		if err != nil {
+			return err
+		}
+		if t.Ended.IsZero() || t.Group == GroupDone && !t.Spec.RetryPartial && !b.All {
+			existing[t.Spec.ScheduledAt.Unix()] = t.ID
+		}
+	}
+	var previous task.ID
+	if s.Overlap != "" && s.Last.Ended.IsZero() {
+		previous = s.Last.ID
+	}
+	for _, at := range times {
+		run := BackfillRun{At: at, Task: existing[at.Unix()]}
+		if run.Exists = run.Task != ""; !run.Exists && !b.DryRun {
+			h, err := d.SubmitRun(ctx, s, at, previous)
+			if err != nil {
+				return fmt.Errorf("backfill %s: %w", at.Format(time.RFC3339), err)
+			}
+			if run.Task = h.ID(); s.Overlap != "" {
+				previous = run.Task
+			}
+		}
+		if err := report(run); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// times returns the scheduled times that b selects, in the schedule's time zone.
+func (b Backfill) times(s submit.Schedule, now time.Time) (times []time.Time, err error) {
+	table, err := timetable.Parse(s.Cron, s.Zone)
+	if err != nil {
+		return nil, err
+	}
+	if b.To.After(now) {
+		b.To = now
+	}
+	// A time that is due but unprocessed belongs to the master.
+	if len(s.Next) > 0 && !b.To.Before(s.Next[0]) {
+		b.To = s.Next[0].Add(-1)
+	}
+	at := table.Next(b.From.Add(-1))
+	if strings.HasPrefix(s.Cron, "@every") { // Align the interval with the schedule's regular runs.
+		every, anchor := at.Sub(b.From.Add(-1)), cmp.Or(s.Schedule.Last, b.From)
+		if len(s.Next) > 0 {
+			anchor = s.Next[0]
+		}
+		at = b.From.Add((anchor.Sub(b.From)%every + every) % every)
+	}
+	for ; !at.IsZero() && !at.After(b.To); at = table.Next(at) {
+		if len(times) == maxBackfill {
+			return nil, InvalidError(fmt.Sprintf("the period has more than %d scheduled times: backfill it in parts", maxBackfill))
+		}
+		times = append(times, at.In(table.Zone()))
+	}
+	if len(times) == 0 {
+		return nil, InvalidError(fmt.Sprintf("the schedule %s has no past time in this period", s.Name))
+	}
+	return times, nil
+}

@@ -1,0 +1,122 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/internal/workflow"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/worker/account"
+)
+
+// stepsSuffix is the suffix of the directory $MW_STEPS. It has the files of $MW_AFTER under the names
+// of their steps. It is a separate directory, so that $MW_AFTER/* lists each result once.
+const stepsSuffix = ".steps"
+
+func stepsDirOf(afterDir string) string {
+	return strings.TrimSuffix(afterDir, afterSuffix) + stepsSuffix
+}
+
+// stepsDir returns the attempt's $MW_STEPS, or "" if the task is not a step with dependencies.
+func (a *attempt) stepsDir() string {
+	if a.afterDir == "" || a.spec.StepOf == "" {
+		return ""
+	}
+	return stepsDirOf(a.afterDir)
+}
+
+// removeAfterDir removes a $MW_AFTER directory and its $MW_STEPS.
+func (d *directory) removeAfterDir(afterDir string) {
+	d.removeTree(afterDir)
+	d.removeTree(stepsDirOf(afterDir))
+}
+
+// linkSteps creates the directory dir, with a hard link to each file that [dependencyReader.write]
+// has written. The files of an array go into a subdirectory.
+func (d dependencyReader) linkSteps(ctx context.Context, dir string, after []task.After, owner *account.Account) error {
+	names, err := d.stepNames(ctx, after)
+	if err != nil {
+		return err
+	}
+	files, err := os.ReadDir(d.dir)
+	if err = cmp.Or(err, os.Mkdir(dir, 0o700)); err != nil {
+		return err
+	}
+	var made []string
+	for _, f := range files {
+		id, element, isElement := strings.Cut(f.Name(), ".")
+		step, ok := names[task.ID(id)]
+		if !ok {
+			continue
+		}
+		link := filepath.Join(dir, step.file)
+		if isElement || step.isArray {
+			if err := os.Mkdir(link, 0o700); err == nil {
+				made = append(made, link)
+			} else if !errors.Is(err, fs.ErrExist) {
+				return err
+			}
+			link = filepath.Join(link, cmp.Or(element, "empty"))
+		}
+		if err := os.Link(filepath.Join(d.dir, f.Name()), link); err != nil {
+			return err
+		}
+	}
+	for _, path := range append(made, dir) { // transfer dir last, because its owner can replace its entries
+		err = errors.Join(err, owner.Own(path))
+	}
+	return err
+}
+
+// A stepName is the entry of a dependency in $MW_STEPS.
+type stepName struct {
+	file    string
+	isArray bool // also true for a fan-out without items
+}
+
+// stepNames reads the names of the dependencies. If two have the same name, the later dependency keeps
+// it, because the steps of the same workflow come last.
+func (d dependencyReader) stepNames(ctx context.Context, after []task.After) (map[task.ID]stepName, error) {
+	found := make([]stepName, len(after))
+	g, reading := errgroup.WithContext(ctx)
+	g.SetLimit(maxResultReads)
+	for i, a := range after {
+		g.Go(func() error {
+			spec, err := d.readSpec(reading, a.Task)
+			found[i] = stepName{workflow.FileName(cmp.Or(spec.Step, spec.Name)), spec.Array != nil || spec.AwaitsItems()}
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	names, taken := make(map[task.ID]stepName), map[string]bool{"": true}
+	for i, a := range slices.Backward(after) {
+		if name := found[i]; !taken[name.file] {
+			names[a.Task], taken[name.file] = name, true
+		}
+	}
+	return names, nil
+}
+
+// readSpec reads a task's spec from /tasks or the history. A missing task has the zero spec.
+func (d dependencyReader) readSpec(ctx context.Context, id task.ID) (task.Spec, error) {
+	data, found, err := d.get(ctx, task.Path(id))
+	if found || err != nil {
+		spec, _ := task.ParseSpec(data) // an invalid spec has no name
+		return spec, err
+	}
+	seq, _ := id.Seq()
+	data, _, err = d.get(ctx, task.HistoryBlockPath(task.HistoryOf(seq)))
+	f, _ := task.ParseHistory(task.HistoryOf(seq), data).Find(seq)
+	spec, _ := f.Known()
+	return spec, err
+}
