@@ -44,6 +44,7 @@ func builders() []builder {
 		{"files", taskcmd.FilesCommand},
 		{"cancel", taskcmd.CancelCommand},
 		{"retry", taskcmd.RetryCommand},
+		{"resume", taskcmd.ResumeCommand},
 		{"hold", taskcmd.HoldCommand},
 		{"release", taskcmd.ReleaseCommand},
 		{"rm", taskcmd.RemoveCommand},

@@ -104,6 +104,7 @@ var sentinels = []struct {
 	{"not_finished", http.StatusConflict, submit.ErrNotEnded},
 	{"not_an_array", http.StatusConflict, submit.ErrNoArray},
 	{"not_a_workflow", http.StatusConflict, submit.ErrNoWorkflow},
+	{"succeeded", http.StatusConflict, submit.ErrSucceeded},
 	{"not_started", http.StatusConflict, submit.ErrNotStarted},
 	{"would_skip", http.StatusConflict, ops.ErrWouldSkip},
 	{"not_retryable", http.StatusConflict, submit.ErrNotAgain},

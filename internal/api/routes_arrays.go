@@ -5,6 +5,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/auth"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/retries"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -74,6 +75,8 @@ type ElementFilter struct {
 	Select    List       `json:"select,omitempty" doc:"Element numbers, ranges such as 10-20, or states such as failed."`
 	Positions *Positions `json:"positions,omitempty"`
 	ByState   bool       `json:"by_state,omitempty" doc:"The positions come from a selection by state."`
+
+	Changes []retries.Changes `json:"changes,omitempty" doc:"New settings, only for a retry."`
 }
 
 // A Selection is a set of elements of one array.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/auth"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/retries"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -228,6 +229,8 @@ type Unfinished struct {
 
 // Targets names the tasks of a bulk operation.
 type Targets struct {
+	Changes retries.Changes `json:"changes,omitzero" doc:"New settings for a retry."`
+
 	IDs IDs `json:"ids" doc:"Matched is true if the IDs come from a list, newest first. Tasks in the wrong state and tasks"`
 	// of other owners are then skipped without a report.
 	Matched bool `json:"matched,omitempty"`

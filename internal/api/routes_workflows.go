@@ -5,6 +5,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/auth"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/retries"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -17,6 +18,10 @@ var (
 	SubmitWorkflowSpec = Call[Submission[task.Spec], ops.WorkflowRef]{
 		Name: "submitWorkflowSpec", Method: "POST", Path: "/v1/specs/workflow", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody,
 		Summary: "Submit a workflow in its stored form",
+	}
+	ResumeTask = Stream[Resume, ops.Rerun, None]{
+		Name: "resumeTask", Method: "POST", Path: "/v1/tasks/{id}/resume", Role: auth.User, Own: true, Once: true,
+		Summary: "Submit again what did not succeed in a workflow, array or task, and stream the new tasks",
 	}
 	ListSteps = Call[TaskPath, Steps]{
 		Name: "listSteps", Method: "GET", Path: "/v1/tasks/{id}/steps", Role: auth.Viewer,
@@ -46,6 +51,12 @@ func (w Workflow) Options() TaskRequest {
 type SubmittedWorkflow struct {
 	ID    task.ID            `json:"id"`
 	Tasks map[string]ops.Ref `json:"tasks" doc:"Empty if the unique key matched an existing workflow."`
+}
+
+// A Resume names the task to resume, with optional new settings.
+type Resume struct {
+	TaskPath
+	Body retries.Changes
 }
 
 // Steps lists the steps of a workflow, each after its dependencies.

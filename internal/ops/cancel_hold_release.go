@@ -7,6 +7,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/audit"
 	"github.com/mwqueue/mw/internal/bulk"
+	"github.com/mwqueue/mw/internal/retries"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -15,6 +16,8 @@ import (
 type Targets struct {
 	IDs     []task.ID `json:"ids"`
 	Matched bool      `json:"matched,omitempty"` // True if the IDs come from a filter, newest first. False if a user named them.
+
+	Changes retries.Changes `json:"changes,omitzero"` // New settings. Only [Direct.Retry] uses them.
 }
 
 // An Action is a change to a task that the master carries out.

@@ -68,11 +68,12 @@ type Inspector interface {
 	Events(ctx context.Context, since submit.Cursor, follow bool) iter.Seq2[submit.Event, error]
 }
 
-// A Controller cancels, holds, releases, removes and retries tasks.
+// A Controller cancels, holds, releases, removes, retries and resumes tasks.
 type Controller interface {
 	Control(ctx context.Context, action Action, targets Targets, report func(task.ID, error)) error
 	RequestCancel(ctx context.Context, ref Ref) (request Ref, err error)
 	AwaitCancel(ctx context.Context, ref, request Ref) error
+	Resume(ctx context.Context, id task.ID, changes retries.Changes) ([]Rerun, error)
 	Retry(ctx context.Context, targets Targets, report func(of task.ID, as Ref, err error) error) error
 }
 
@@ -104,7 +105,7 @@ type Arrays interface {
 	FollowElements(ctx context.Context, s Selection, ordered bool, finished func(Selection) error) (submit.Result, error)
 	WaitElements(ctx context.Context, s Selection, finished func([]Span) error) error
 	CancelElements(ctx context.Context, s Selection, report func(name string, err error) error) error
-	RetryElements(ctx context.Context, s Selection) (Ref, error)
+	RetryElements(ctx context.Context, s Selection, changes ...retries.Changes) (Ref, error)
 }
 
 // Workflows submits and inspects workflows. The other operations treat a workflow as a task.

@@ -53,11 +53,14 @@ func (d Direct) Retry(ctx context.Context, targets Targets, report func(of task.
 
 func (d Direct) retry(ctx context.Context, targets Targets, report func(of task.ID, as Ref, err error) error) error {
 	ctx = caller.Inheriting(ctx) // A retry keeps the owner of the original.
+	if err := targets.Changes.Validate(); err != nil {
+		return InvalidError(err.Error())
+	}
 	order, err := d.retryOrder(ctx, targets.IDs)
 	if err != nil {
 		return err
 	}
-	r := retrier{Direct: d, report: report, matched: targets.Matched, retries: make(map[task.ID]task.ID), partial: make(map[task.ID]task.ID)}
+	r := retrier{Direct: d, report: report, matched: targets.Matched, changes: targets.Changes, retries: make(map[task.ID]task.ID), partial: make(map[task.ID]task.ID)}
 	if !targets.Matched {
 		return r.retryNamed(ctx, targets.IDs, order)
 	}
@@ -101,6 +104,9 @@ func RetryOne(ctx context.Context, c Controller, id task.ID) (ref Ref, err error
 // retrySpec returns the spec for a retry of t, or the reason why t cannot be retried.
 func retrySpec(t submit.Task) (task.Spec, error) {
 	spec, err := t.Repeat()
+	if t.Spec.Workflow != nil && !t.SpecGone { // A workflow is retried through its steps.
+		err = nil
+	}
 	if err == nil && t.Ended.IsZero() {
 		err = NotEndedError(t.ID)
 	}
@@ -112,6 +118,10 @@ type retrier struct {
 	Direct
 	report  func(of task.ID, as Ref, err error) error
 	matched bool
+
+	changes      retries.Changes
+	keepsSkipped bool // The changes do not apply to skipped tasks.
+
 	retries map[task.ID]task.ID // Maps each task to its retry, if that includes all elements.
 	partial map[task.ID]task.ID // Maps each family's first run to a retry of its unsuccessful elements.
 	pending []task.Spec         // The next batch.
@@ -150,6 +160,9 @@ func (r *retrier) resubmit(ctx context.Context, id task.ID) (ref Ref, err error)
 	t, _, err := r.Task(ctx, id)
 	if err != nil {
 		return Ref{}, err
+	}
+	if t.Spec.Workflow != nil {
+		return r.repeatWorkflow(ctx, t)
 	}
 	spec, err := r.prepare(ctx, t)
 	if err != nil {
@@ -205,7 +218,7 @@ func (r *retrier) prepare(ctx context.Context, t submit.Task) (task.Spec, error)
 			spec.After[i].Task = as
 		}
 	}
-	return r.renewDependencies(ctx, spec, r.retries)
+	return r.renewDependencies(ctx, r.change(t, spec), r.retries)
 }
 
 // renewDependencies replaces each dependency of a retry that was itself retried.
@@ -246,7 +259,7 @@ func (r *retrier) enqueue(ctx context.Context, t submit.Task) error {
 		}
 	}
 	// A batch can neither carry an array's values nor check the rules against concurrent runs.
-	if t.Spec.Array != nil || t.Spec.Unique || t.Spec.KeyFor != 0 || t.Spec.Singleton || t.Spec.Schedule != "" {
+	if t.Spec.Array != nil || t.Spec.Workflow != nil || t.Spec.Unique || t.Spec.KeyFor != 0 || t.Spec.Singleton || t.Spec.Schedule != "" {
 		ref, err := r.resubmit(ctx, t.ID)
 		if err == nil && ref.ID == "" {
 			return nil
@@ -285,7 +298,7 @@ func (r *retrier) flush(ctx context.Context) error {
 // RetryElements submits the selected elements as a new array, with the same numbers and values. A
 // selection by state omits the elements that a retry has completed or is still running. If retries
 // have included all of its elements, and none was cancelled, the error is a [RetriedError].
-func (d Direct) RetryElements(ctx context.Context, s Selection) (Ref, error) {
+func (d Direct) RetryElements(ctx context.Context, s Selection, changes ...retries.Changes) (Ref, error) {
 	if err := d.open(ctx, &s); err != nil {
 		return Ref{}, err
 	}
@@ -316,6 +329,9 @@ func (d Direct) RetryElements(ctx context.Context, s Selection) (Ref, error) {
 		s.Ranges = MergeRanges(append(done, retries.Intersect(s.Ranges, o.Unsuccessful())...))
 	}
 	spec, err := submit.Task{ID: s.ID, Spec: s.array.Spec}.Repeat()
+	for _, c := range changes {
+		spec = c.Apply(spec)
+	}
 	if err == nil {
 		spec, err = d.renewDependencies(ctx, spec, make(map[task.ID]task.ID))
 	}

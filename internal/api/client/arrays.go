@@ -8,6 +8,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/retries"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -156,6 +157,8 @@ func (c *Client) CancelElements(ctx context.Context, s ops.Selection, report fun
 }
 
 // RetryElements implements [ops.Arrays].
-func (c *Client) RetryElements(ctx context.Context, s ops.Selection) (ops.Ref, error) {
-	return call(ctx, c, api.RetryElements, elementQuery(s))
+func (c *Client) RetryElements(ctx context.Context, s ops.Selection, changes ...retries.Changes) (ops.Ref, error) {
+	in := elementQuery(s)
+	in.Body.Changes = changes
+	return call(ctx, c, api.RetryElements, in)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/retries"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -33,6 +34,15 @@ func (c *Client) SubmitWorkflow(ctx context.Context, spec task.Spec) (ops.Workfl
 		w.Steps[i] = claim(w.Steps[i], spec.Key+plan[i].Spec.Key)
 	}
 	return w, nil
+}
+
+// Resume implements [ops.Controller].
+func (c *Client) Resume(ctx context.Context, id task.ID, changes retries.Changes) (reruns []ops.Rerun, err error) {
+	_, err = stream(ctx, c, api.ResumeTask, fixed(api.Resume{TaskPath: api.TaskPath{ID: id}, Body: changes}), func(r ops.Rerun) error {
+		reruns = append(reruns, r)
+		return nil
+	})
+	return reruns, err
 }
 
 // Steps implements [ops.Workflows].

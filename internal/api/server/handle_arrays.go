@@ -39,9 +39,11 @@ func (s *Server) routeArrays() {
 		}
 		return c.queue.Elements(ctx, s)
 	}))
-	handle(s, api.RetryElements, withElements(func(c *call, ctx context.Context, s ops.Selection) (ops.Ref, error) {
-		return c.queue.RetryElements(ctx, s)
-	}))
+	handle(s, api.RetryElements, func(c *call, ctx context.Context, in api.ElementQuery) (ops.Ref, error) {
+		return withElements(func(c *call, ctx context.Context, s ops.Selection) (ops.Ref, error) {
+			return c.queue.RetryElements(ctx, s, in.Body.Changes...)
+		})(c, ctx, in)
+	})
 	handleStream(s, api.ReadElementResults, streamElements(func(c *call, ctx context.Context, s ops.Selection, send func(ops.ElementResult) error) (api.None, error) {
 		return acknowledge(c.queue.ElementResults(ctx, s, send))
 	}))

@@ -39,7 +39,7 @@ func (c *call) ownTargets(ctx context.Context, t api.Targets, send func(api.Task
 			_ = send(api.TaskReport{ID: id, Error: api.NewProblem(err)}) // A failed write cancels ctx.
 		}
 	})
-	return ops.Targets{IDs: ids, Matched: t.Matched}, err
+	return ops.Targets{IDs: ids, Matched: t.Matched, Changes: t.Changes}, err
 }
 
 func (c *call) controlTasks(ctx context.Context, in api.Body[api.ControlRequest], send func(api.TaskReport) error) (api.None, error) {

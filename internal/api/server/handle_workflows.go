@@ -27,6 +27,13 @@ func (s *Server) routeWorkflows() {
 		return out, err
 	})
 	handle(s, api.SubmitWorkflowSpec, (*call).submitWorkflow)
+	handleStream(s, api.ResumeTask, func(c *call, ctx context.Context, in api.Resume, send func(ops.Rerun) error) (api.None, error) {
+		reruns, err := c.queue.Resume(ctx, in.ID, in.Body)
+		for _, r := range reruns {
+			err = cmp.Or(err, send(r))
+		}
+		return acknowledge(err)
+	})
 	handle(s, api.ListSteps, func(c *call, ctx context.Context, in api.TaskPath) (api.Steps, error) {
 		steps, err := c.queue.Steps(ctx, in.ID)
 		for i := range steps {

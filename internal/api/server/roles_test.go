@@ -40,6 +40,7 @@ var samples = map[string]sample{
 	"submitWorkflowSpec":  {body: `{"workflow":{"plan":[{"name":"a","spec":{"shell":"true","after":[{"task":"ID"}]}}]}}`},
 	"listSteps":           {target: "workflow"},
 	"backfill":            {body: `{"from":"2020-01-01T00:00:00Z","to":"2020-01-02T00:00:00Z","dry_run":true}`},
+	"resumeTask":          {target: "new failed", body: `{}`},
 	"submitSpecs":         {body: `{"specs":[{"shell":"true","after":[{"task":"ID"}]}]}`},
 	"submitArraySpec":     {body: `{"spec":{"shell":"true","array":{"count":1},"after":[{"task":"ID"}]}}`},
 	"submitGroup":         {body: `{"members":[{"name":"a","spec":{"shell":"true","after":[{"task":"ID"}]}}]}`},
@@ -102,6 +103,8 @@ func TestRoles(t *testing.T) {
 		switch kind {
 		case "new held":
 			return f.submit("alice", `{"handler":"echo","hold":true}`)
+		case "new failed":
+			return f.run("alice", `{"handler":"fail"}`)
 		case "new done":
 			return f.run("alice", `{"handler":"echo"}`)
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
+	"github.com/mwqueue/mw/cmd/mw/internal/submitcmd"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/retries"
@@ -42,13 +43,20 @@ array's concurrency limit excludes another run. Older tasks, which the master ha
 moved to the history (see --retention in "mw help master"), can be retried only
 if their command and flags fit in 2 KiB.
 
+A workflow is repeated with all of its steps; "mw resume" reruns only the rest.
+
 Examples:
    mw retry 42
    mw wait $(mw retry 42)
    mw retry --state failed --name conv`,
-		Flags: append(sel.flags(), cmdline.ServiceFlags()...),
+		Flags: slices.Concat(submitcmd.ChangeFlags(), sel.flags(), cmdline.ServiceFlags()),
 		Action: func(c *cli.Context) error {
-			return sel.run(c, func(e elementSelection) error { return e.retry(c) }, func(client ops.Queue, selected selection) error {
+			changes, err := submitcmd.ReadChanges(c)
+			if err != nil {
+				return err
+			}
+			return sel.run(c, func(e elementSelection) error { return e.retry(c, changes) }, func(client ops.Queue, selected selection) error {
+				selected.Changes = changes
 				if selected.Matched {
 					return retryMatched(c, client, selected.Targets)
 				}
@@ -112,8 +120,8 @@ func retryMatched(c *cli.Context, client ops.Queue, targets ops.Targets) error {
 }
 
 // retry submits the selected elements as a new array, and prints its ID.
-func (e elementSelection) retry(c *cli.Context) error {
-	as, err := e.client.RetryElements(c.Context, e.Selection)
+func (e elementSelection) retry(c *cli.Context, changes retries.Changes) error {
+	as, err := e.client.RetryElements(c.Context, e.Selection, changes)
 	switch retried, ok := errors.AsType[*ops.RetriedError](err); {
 	case ok:
 		hint := fmt.Sprintf(`"mw retry %s.failed" retries the failures of that array; elements given by number can be retried repeatedly`, retried.As.Short())

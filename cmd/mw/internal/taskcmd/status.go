@@ -110,7 +110,7 @@ func showStatus(c *cli.Context, client ops.Queue, selected selection, id task.ID
 		return err
 	}
 	if failures == nil {
-		return printSteps(c.App.Writer, steps)
+		return printSteps(c.App.Writer, t.Task, steps)
 	}
 	return printElementFailures(c, id, failures)
 }

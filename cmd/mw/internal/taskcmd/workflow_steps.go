@@ -62,7 +62,7 @@ const maxStepRows = 100
 
 // printSteps prints a table of a workflow's steps. If there are too many, it prefers the steps that
 // are running or have failed.
-func printSteps(w io.Writer, steps []ops.Step) error {
+func printSteps(w io.Writer, workflow ops.Task, steps []ops.Step) error {
 	if len(steps) == 0 {
 		return nil
 	}
@@ -82,6 +82,9 @@ func printSteps(w io.Writer, steps []ops.Step) error {
 		}
 		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\n", console.Sanitize(console.Abbreviate(s.Name, 40)), s.Task.ID.Short(),
 			console.Sanitize(console.Abbreviate(view.StateText(s.Task, now), 20)), took, console.Sanitize(stepDetails(s)))
+	}
+	if workflow.Group == ops.GroupFailed || workflow.Group == ops.GroupClosed {
+		fmt.Fprintf(tw, "\n\"mw resume %s\" reruns what did not succeed\n", workflow.ID.Short())
 	}
 	return tw.Flush()
 }
