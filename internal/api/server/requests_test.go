@@ -93,7 +93,7 @@ func TestInvalidRequests(t *testing.T) {
 		{"POST /v1/tasks", `{"run":"true","array":"1-99999999999"}`, 400, "invalid"},
 		{"POST /v1/tasks", `{"run":"` + strings.Repeat("x", 600<<10) + `"}`, 413, "too_large"},
 		{"POST /v1/tasks", "[" + strings.Repeat("{},", 1<<20) + "{}]", 413, "too many values"},
-		{"POST /v1/workflows", `{"tasks":{"a":{"run":"true","after":"a"}}}`, 422, "cycle"},
+		{"POST /v1/workflows", `{"tasks":{"a":{"run":"true","after":"a"}}}`, 400, "cycle"},
 		{"POST /v1/specs", `{"specs":[{"control":"cancel","task":"task-0000000000"}]}`, 400, "cannot be set"},
 		{"POST /v1/specs", `{"specs":[{"shell":"true","on_failure":{"shell":"true","hook_of":"task-0000000000"}}]}`, 400, ""},
 		{"POST /v1/specs/group", `{"members":[{"name":"a","spec":{"shell":"true"},"after":[{"member":7}]}]}`, 400, "not a member"},
