@@ -124,6 +124,11 @@ func runEach(c *cli.Context) error {
 	if err := script.complete(c, &spec, submit.Elements{}); err != nil {
 		return err
 	}
+	if c.Bool("stdin") {
+		if spec.Stdin, err = readStdin(c.Context); err != nil {
+			return err
+		}
+	}
 	if c.Bool("dry-run") {
 		return printCommands(console.EscapeOnTerminal(c.App.Writer), spec, blocks)
 	}
@@ -157,7 +162,11 @@ func parseEach(c *cli.Context, argv []string) (spec task.Spec, inputs []values.I
 		return spec, nil, cmdline.Usagef(c, "--no-header requires --rows")
 	}
 	piped := len(inputs) == 0 && len(c.StringSlice("arg-file"))+len(c.StringSlice("var")) == 0 && !c.IsSet("rows")
-	if piped && c.Bool("stdin") {
+	files := slices.Concat(c.StringSlice("arg-file"), []string{c.String("rows")})
+	for _, in := range inputs {
+		files = append(files, in.File)
+	}
+	if c.Bool("stdin") && (piped || slices.Contains(files, fromStdin)) {
 		return spec, nil, cmdline.Usagef(c, "--stdin cannot be used when the values are read from stdin")
 	}
 	line := argv[:len(argv)-len(args)]

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/lazyregexp"
 	"github.com/mwqueue/mw/internal/shellsyntax"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -118,6 +119,8 @@ func warnUnsentVariables(c *cli.Context, spec task.Spec) {
 		for _, name := range shellsyntax.Inputs(s.Shell) {
 			_, sent := givenVariables(s)[name]
 			switch {
+			case !sent && !isParam(c, name) && s == &spec && os.Getenv(name) != "" && localVars().MatchString(name):
+				noteOnce("warning: $%s is not sent, so the task gets the worker's value, which may be empty; add --env %[1]s to send yours", name)
 			case sent, isParam(c, name), os.Getenv(name) == "", sessionVars().MatchString(name), slices.Contains([]string{"PATH", "LANG", "TRACEPARENT"}, name):
 			case s != &spec:
 				noteOnce("warning: $%s is set in this shell, but hooks do not inherit it; write its value into the hook", name)
@@ -127,6 +130,9 @@ func warnUnsentVariables(c *cli.Context, spec task.Spec) {
 		}
 	}
 }
+
+// localVars matches the variables of a login session that a worker often lacks.
+var localVars = lazyregexp.New(`^(TMPDIR|DISPLAY|WAYLAND_DISPLAY|XAUTHORITY|EDITOR|VISUAL|PAGER|(SSH|XDG|DBUS|GPG)_.*)$`)
 
 var printedNotes sync.Map
 

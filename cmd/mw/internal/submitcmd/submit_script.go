@@ -11,6 +11,7 @@ import (
 	"os/user"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -371,7 +372,7 @@ func classifyEnv(environ []string, given map[string]string, wanted func(name str
 		_, known := given[name]
 		switch {
 		case known || name == "" || sessionVars().MatchString(name) || !utf8.ValidString(pair):
-		case looksSecret().MatchString(name), hasPassword().MatchString(value):
+		case isSecret(name, value):
 			shell.secret = append(shell.secret, name)
 		case wanted(name):
 			shell.sent[name] = value
@@ -395,6 +396,19 @@ var toolchainVars = lazyregexp.New(`^(\w*PATH|\w+_(HOME|ROOT|DIR|PREFIX)|LANG|LA
 // itself.
 var sessionVars = lazyregexp.New(`^(PWD|OLDPWD|SHLVL|_|HOME|USER|LOGNAME|SHELL|MAIL|HOSTNAME|TMPDIR|TERM.*|COLORTERM|COLUMNS|LINES|DISPLAY|WINDOWID|XAUTHORITY|` +
 	`WAYLAND_DISPLAY|LS_COLORS|LESS(OPEN|CLOSE)|EDITOR|VISUAL|PAGER|PS\d|PROMPT.*|HIST.*|TMUX.*|STY|(SSH|XDG|DBUS|GPG|MW|SLURM)_.*)$`)
+
+// isSecret reports whether an environment variable is likely to hold a secret. The tokens of language
+// models, as in MAX_TOKENS=512 and TOKENIZERS_PARALLELISM, are not secrets.
+func isSecret(name, value string) bool {
+	name = strings.ReplaceAll(strings.ToUpper(name), "TOKENIZ", "")
+	if _, err := strconv.ParseInt(value, 10, 32); err == nil {
+		name = tokenCount().ReplaceAllString(name, "")
+	}
+	return looksSecret().MatchString(name) || hasPassword().MatchString(value)
+}
+
+// tokenCount matches the part of a variable's name that denotes a number of tokens.
+var tokenCount = lazyregexp.New(`TOKENS|(MAX|MIN|NUM)_TOKEN|TOKEN_(BUDGET|COUNT|LEN|LIMIT)`)
 
 // looksSecret matches the names of environment variables that are likely to hold secrets.
 var looksSecret = lazyregexp.New(`(?i)TOKEN|SECRET|PASSW|PASSPHRASE|CREDENTIAL|API_?KEY|ACCESS_?KEY|PRIVATE|COOKIE|(^|_)(PASS|KEY|PAT|AUTH|PW|PWD)$`)
