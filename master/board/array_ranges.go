@@ -261,7 +261,8 @@ func (p *planner) executeEndRequests(a *activeArray) {
 		if e.sent || e.sending {
 			continue
 		}
-		if to := b.workers.needingOrder(e.unit); len(to) > 0 {
+		// Workers enforce the expiry themselves. An order would make them report the elements as cancelled.
+		if to := b.workers.needingOrder(e.unit); len(to) > 0 && e.letter != array.Expired {
 			e.sending = true
 			a.moving++
 			p.add(Move{Kind: EndElements, Unit: e.unit, Workers: to})

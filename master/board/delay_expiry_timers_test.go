@@ -186,7 +186,7 @@ func TestOverdueArrayEndsOnASlowService(t *testing.T) {
 			}
 			s.executeOrders()
 			for u, r := range s.lists["w1"] {
-				if len(s.orders["w1"]) > 0 {
+				if s.counts != nil { // the deadline has passed, and workers enforce it without an order
 					r.turn.GiveBack()
 					s.report("w1", u, r)
 				}
