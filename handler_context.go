@@ -75,6 +75,13 @@ type Info struct {
 
 	Worker   string    // the worker instance that runs the attempt
 	Deadline time.Time // the deadline of the handler's context; zero if there is none
+
+	// If the handler runs as a hook, these fields describe the task that triggered the hook.
+	// EndedOutput holds the end of that task's output, followed by a line with its error.
+	EndedID     string
+	EndedName   string
+	EndedState  State
+	EndedOutput string
 }
 
 // FromContext returns the [Info] of the running attempt. ctx must be a handler's context or derived
@@ -101,6 +108,7 @@ func newAttempt(kind string, t worker.Task) *attempt {
 	a := &attempt{payload: t.Payload, secrets: t.Secrets, maxResult: MaxResult, info: Info{
 		ID: string(t.ID), Kind: kind, Attempt: t.Attempt, Key: t.Key, IdempotencyKey: t.IdempotencyKey,
 		Fence: t.Fence, Worker: t.Worker, Deadline: t.Deadline,
+		EndedID: string(t.EndedID), EndedName: t.EndedName, EndedState: State(t.EndedState), EndedOutput: t.EndedOutput,
 	}}
 	if t.Array {
 		a.info.ID += "." + strconv.Itoa(t.Index)

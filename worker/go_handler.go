@@ -53,7 +53,7 @@ type Task struct {
 	IdempotencyKey string
 
 	// After is the path of a directory that holds the results of the task's dependencies, one file
-	// per task ID. It is "" if the task has no dependencies.
+	// per task or array element. It is "" if the task has no dependencies.
 	After string
 
 	// Steps is the path of a directory with the same results under the names of their steps. It is ""
@@ -62,6 +62,13 @@ type Task struct {
 
 	// ScheduledAt is the time for which a schedule submitted the task or its workflow, or zero.
 	ScheduledAt time.Time
+
+	// In a hook, these fields describe the task that triggered the hook. EndedOutput holds the end of
+	// that task's output, followed by a line that describes how the task ended.
+	EndedID     task.ID
+	EndedName   string
+	EndedState  task.Status
+	EndedOutput string
 
 	// Secrets holds the values of the task's secrets, under the keys of [task.Spec].Secrets. The
 	// worker masks them in the handler's output, result, progress and error, but not in its logs.
@@ -125,6 +132,9 @@ func (w *Worker) runHandler(ctx context.Context, a *attempt, deadline time.Time)
 		ID: a.task, Name: a.spec.Name, Key: a.submitKey(), IdempotencyKey: a.idempotencyKey(), Payload: a.spec.Payload, Attempt: a.number,
 		Fence: a.fence, Worker: a.instance, Deadline: deadline, GPUs: a.gpus.IDs,
 		After: a.afterDir, Steps: a.stepsDir(), ScheduledAt: a.spec.ScheduledAt, Array: a.unit != nil, Index: a.index(), Secrets: maps.Clone(a.secrets), state: &state,
+	}
+	if t.EndedID = a.spec.HookOf; t.EndedID != "" {
+		t.EndedName, t.EndedState, t.EndedOutput = a.spec.Env["MW_ENDED_NAME"], task.Status(a.spec.Env["MW_ENDED_STATE"]), a.endedText
 	}
 	if task.CheckOwner(a.spec.Owner) == nil { // the tasks that the handler submits get the same owner
 		ctx = caller.With(ctx, caller.Identity{Name: a.spec.Owner})

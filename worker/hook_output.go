@@ -20,8 +20,13 @@ func (w *Worker) writeEndedOutput(ctx context.Context, a *attempt) error {
 	if err != nil && !isPermanent(err) {
 		return fmt.Errorf("read the output of %s: %w", a.spec.HookOf, err)
 	}
+	text := endedOutput(a.spec.HookOf, last.Attempt, found)
+	if w.isFunction(a.spec) {
+		a.endedText = string(text)
+		return nil
+	}
 	a.endedOutput = w.dir.attemptPath(a, endedSuffix)
-	if err := os.WriteFile(a.endedOutput, endedOutput(a.spec.HookOf, last.Attempt, found), 0o600); err != nil {
+	if err := os.WriteFile(a.endedOutput, text, 0o600); err != nil {
 		return err
 	}
 	return a.runAs().Own(a.endedOutput)

@@ -162,9 +162,9 @@ func (w *Worker) prepareResults(ctx context.Context, a *attempt) (done func(), e
 		if a.results, err = w.dir.takeScratch(a.runAs()); err == nil {
 			a.result = filepath.Join(a.results.path, resultFile)
 		}
-		if err == nil && a.spec.HookOf != "" {
-			err = w.writeEndedOutput(ctx, a)
-		}
+	}
+	if err == nil && a.spec.HookOf != "" {
+		err = w.writeEndedOutput(ctx, a)
 	}
 	if err != nil || len(a.spec.After) == 0 {
 		return done, err
