@@ -139,7 +139,7 @@ func (e elementSelection) results(c *cli.Context, format string) error {
 		console.Notef("the exit code, duration and worker of %d elements are unknown: no reachable worker has their records", r.unknown)
 	}
 	if r.missing > 0 {
-		console.Notef("the results of %d elements are missing, starting with %s: the server does not store them, and no reachable worker has them", r.missing, r.firstMissing)
+		console.Notef("the result of %s is missing: the server does not store it, and no reachable worker has it; missing results: %d", r.firstMissing, r.missing)
 	}
 	if r.unreachable != nil {
 		console.Notef("%s", cmdline.ErrorText(r.unreachable))
