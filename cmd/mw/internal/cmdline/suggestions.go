@@ -71,7 +71,7 @@ var CommandSuggestions = map[string]string{
 	"show": "status", "info": "status", "output": "logs", "tail": "logs", "sattach": "logs", "rerun": "retry", "requeue": "retry",
 	"sinfo": "workers", "nodes": "workers", "hosts": "workers", "schedule": "cron", "scrontab": "cron", "edit": "add",
 	"flock": "lock", "sem": "lock", "check": "doctor", "zkcli": "zk",
-	"init": "new", "create": "new add submit", "make": "issue", "revoke": "rotate", "login": "access", "auth": "access", "cert": "access",
+	"init": "new", "create": "new add submit", "make": "issue", "revoke": "rotate", "auth": "access", "cert": "access",
 }
 
 // FlagSuggestions maps flag names from sbatch, Celery, asynq and other tools to mw's flags. If a

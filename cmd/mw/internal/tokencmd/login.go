@@ -24,8 +24,8 @@ func LoginCommand() *cli.Command {
 		Name:      "login",
 		Usage:     "store a token, so that commands use the HTTP API",
 		UsageText: "mw login [flags] URL",
-		Description: `Reads a token from MW_TOKEN, stdin or the terminal, verifies it, and stores it in
-~/.config/mw/login.json together with the URL and the certificates from
+		Description: `Reads a token from MW_TOKEN, stdin or the terminal, verifies it, and stores it
+in ~/.config/mw/login.json together with the URL and the certificates from
 --tls-ca. Commands for tasks and queues then use the HTTP API, unless --servers
 or --access selects a direct connection.
 
