@@ -13,6 +13,7 @@ import (
 	"os/signal"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -246,6 +247,96 @@ func ExampleKind_Schedule() {
 	// <nil>
 	// <nil>
 	// true
+}
+
+// This workflow lists files, counts the letters of each in parallel, and adds up the counts. After one
+// element has failed, Resume runs only that element and the last step.
+func ExampleWorkflow() {
+	list := mw.Define[string, []string]("list")
+	count := mw.Define[string, int]("count")
+	total := mw.Define[mw.None, int]("total")
+	var fixed atomic.Bool
+	var counted atomic.Int32
+
+	mux := mw.NewMux()
+	list.Handle(mux, func(ctx context.Context, day string) ([]string, error) { return []string{"a", "bb", "ccc"}, nil })
+	count.Handle(mux, func(ctx context.Context, file string) (int, error) {
+		if counted.Add(1); file == "bb" && !fixed.Load() {
+			return 0, errors.New("unreadable")
+		}
+		return len(file), nil
+	})
+	total.Handle(mux, func(ctx context.Context, _ mw.None) (sum int, err error) {
+		counts, err := count.StepResults(ctx, "count")
+		for _, n := range counts {
+			sum += n
+		}
+		return sum, err
+	})
+	defer serve(mux)()
+
+	w := mw.NewWorkflow("letters")
+	list.Step(w, "list", "2027-01-05")
+	count.StepEachFrom(w, "count", "list")
+	total.Step(w, "total", mw.None{}, mw.After("count"))
+	run, err := w.Submit(ctx, client)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("failed:", run.Wait(ctx) != nil)
+
+	fixed.Store(true)
+	if run, err = run.Resume(ctx); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("failed:", run.Wait(ctx) != nil)
+	id, _ := run.StepID(ctx, "total")
+	last, _ := total.Task(client, id)
+	sum, _ := last.Wait(ctx)
+	fmt.Println(sum, "letters,", counted.Load(), "counts")
+	// Output:
+	// failed: true
+	// failed: false
+	// 6 letters, 4 counts
+}
+
+// A step reads the result of an earlier step by name. The cleanup step runs only after a failure.
+func ExampleKind_StepResult() {
+	square := mw.Define[int, int]("square")
+	report := mw.Define[string, mw.None]("report")
+	mux := mw.NewMux()
+	square.Handle(mux, func(ctx context.Context, n int) (int, error) { return n * n, nil })
+	report.Do(mux, func(ctx context.Context, title string) error {
+		one, err1 := square.StepResult(ctx, "one")
+		many, err2 := square.StepResults(ctx, "many")
+		fmt.Println(title, one, many, mw.FromContext(ctx).ScheduledAt.IsZero())
+		return errors.Join(err1, err2)
+	})
+	defer serve(mux)()
+
+	var w *mw.Workflow = mw.NewWorkflow("squares")
+	square.Step(w, "one", 9)
+	square.StepEach(w, "many", []int{1, 2, 3})
+	report.Step(w, "report", "squares:", mw.After("one", "many"))
+	report.Step(w, "cleanup", "failed:", mw.AfterFailed("many"))
+	submitted, err := w.Submit(ctx, client)
+	if err != nil {
+		log.Fatal(err)
+	}
+	var run *mw.WorkflowRun
+	if run, err = client.WorkflowRun(ctx, submitted.ID()); err != nil { // another program can do this
+		log.Fatal(err)
+	}
+	fmt.Println(run.Wait(ctx))
+	fmt.Println(errors.Is(run.Cancel(ctx), mw.ErrEnded))
+	fmt.Println(w.Schedule(ctx, client, "squares", mw.Cron("0 3 1 1 *", time.UTC), mw.NoOverlap()))
+	fmt.Println(client.DeleteSchedule(ctx, "squares"))
+	// Output:
+	// squares: 81 [1 4 9] true
+	// <nil>
+	// true
+	// <nil>
+	// <nil>
 }
 
 // This worker shuts down gracefully on SIGINT or SIGTERM.

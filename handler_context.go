@@ -76,6 +76,9 @@ type Info struct {
 	Worker   string    // the worker instance that runs the attempt
 	Deadline time.Time // the deadline of the handler's context; zero if there is none
 
+	// ScheduledAt is the time for which a schedule submitted the task or its [Workflow], or else zero.
+	ScheduledAt time.Time
+
 	// If the handler runs as a hook, these fields describe the task that triggered the hook.
 	// EndedOutput holds the end of that task's output, followed by a line with its error.
 	EndedID     string
@@ -100,14 +103,15 @@ type attempt struct {
 	info      Info
 	payload   json.RawMessage
 	secrets   map[string]string
+	stepsDir  string // holds the results of the steps that the task depends on
 	result    []byte // the encoded result
 	maxResult int    // size limit for result, in bytes
 }
 
 func newAttempt(kind string, t worker.Task) *attempt {
-	a := &attempt{payload: t.Payload, secrets: t.Secrets, maxResult: MaxResult, info: Info{
+	a := &attempt{payload: t.Payload, secrets: t.Secrets, stepsDir: t.Steps, maxResult: MaxResult, info: Info{
 		ID: string(t.ID), Kind: kind, Attempt: t.Attempt, Key: t.Key, IdempotencyKey: t.IdempotencyKey,
-		Fence: t.Fence, Worker: t.Worker, Deadline: t.Deadline,
+		Fence: t.Fence, Worker: t.Worker, Deadline: t.Deadline, ScheduledAt: t.ScheduledAt,
 		EndedID: string(t.EndedID), EndedName: t.EndedName, EndedState: State(t.EndedState), EndedOutput: t.EndedOutput,
 	}}
 	if t.Array {

@@ -26,19 +26,7 @@ type Array[A, R any] struct {
 //
 // SubmitArray returns when the whole array is stored durably. No element starts earlier.
 func (k *Kind[A, R]) SubmitArray(ctx context.Context, c *Client, args []A, options ...Option) (*Array[A, R], error) {
-	var values array.Values
-	var err error
-	for i := 0; i < len(args) && err == nil; i++ {
-		var value []byte
-		if value, err = encodeArgs(k.codec, args[i]); err == nil {
-			err = values.Add(value)
-		}
-	}
-	if err != nil {
-		return nil, fmt.Errorf("mw: submit %s: %w", k.name, err)
-	}
-	blocks, firsts := values.Blocks()
-	spec, err := k.buildSpec(settings{spec: task.Spec{Array: &task.Array{Count: len(args), Values: firsts}}}, options)
+	spec, blocks, err := k.arraySpec(args, options, settings{})
 	if err != nil {
 		return nil, err
 	}
@@ -47,6 +35,24 @@ func (k *Kind[A, R]) SubmitArray(ctx context.Context, c *Client, args []A, optio
 		return nil, fmt.Errorf("mw: submit %s: %w", k.name, err)
 	}
 	return &Array[A, R]{k, submitted}, nil
+}
+
+// arraySpec returns the spec of an array, and the data of its values znodes.
+func (k *Kind[A, R]) arraySpec(args []A, options []Option, base settings) (spec task.Spec, blocks [][]byte, err error) {
+	var values array.Values
+	for i := 0; i < len(args) && err == nil; i++ {
+		var value []byte
+		if value, err = encodeArgs(k.codec, args[i]); err == nil {
+			err = values.Add(value)
+		}
+	}
+	if err != nil {
+		return spec, nil, fmt.Errorf("mw: submit %s: %w", k.name, err)
+	}
+	blocks, firsts := values.Blocks()
+	base.spec.Array = &task.Array{Count: len(args), Values: firsts}
+	spec, err = k.buildSpec(base, options)
+	return spec, blocks, err
 }
 
 // Array looks up a previously submitted array by its ID.

@@ -24,7 +24,7 @@ type Times struct {
 func Cron(expression string, zone *time.Location) Times { return Times{expression, zone} }
 
 // NoOverlap makes a schedule skip a run while its previous task is unfinished. It is valid only in
-// [Kind.Schedule].
+// [Kind.Schedule] and [Workflow.Schedule].
 func NoOverlap() Option {
 	return Option{func(s *settings) error {
 		if s.schedule == nil {
@@ -49,6 +49,10 @@ func (k *Kind[A, R]) Schedule(ctx context.Context, c *Client, name string, times
 	if err != nil {
 		return err
 	}
+	return c.setSchedule(ctx, name, times, schedule, spec)
+}
+
+func (c *Client) setSchedule(ctx context.Context, name string, times Times, schedule task.Schedule, spec task.Spec) (err error) {
 	if times.zone == time.Local && times.zone != time.UTC {
 		return fmt.Errorf("mw: schedule %s: time.Local differs between machines: use time.LoadLocation to name a time zone", name)
 	}

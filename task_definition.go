@@ -145,7 +145,7 @@ func (k *Kind[A, R]) buildSpec(base settings, options []Option) (task.Spec, erro
 	if k.err != nil {
 		return task.Spec{}, k.err
 	}
-	one := settings{spec: cloneSpec(k.spec), schedule: base.schedule}
+	one := settings{spec: cloneSpec(k.spec), schedule: base.schedule, step: base.step}
 	one.spec.Payload, one.spec.Array = base.spec.Payload, base.spec.Array
 	if err := one.apply(options); err != nil {
 		return task.Spec{}, fmt.Errorf("mw: submit %s: %w", k.name, err)

@@ -18,6 +18,7 @@ type settings struct {
 	spec     task.Spec
 	codec    Codec          // the kind's codec; nil in the settings of a single task
 	schedule *task.Schedule // the schedule that submits the task, or nil
+	step     *workflowStep  // the step that the task belongs to, or nil
 }
 
 func (s *settings) apply(options []Option) error {

@@ -64,7 +64,7 @@ func (d dependencyReader) linkSteps(ctx context.Context, dir string, after []tas
 			} else if !errors.Is(err, fs.ErrExist) {
 				return err
 			}
-			link = filepath.Join(link, cmp.Or(element, "empty"))
+			link = filepath.Join(link, cmp.Or(element, workflow.NoResultsFile))
 		}
 		if err := os.Link(filepath.Join(d.dir, f.Name()), link); err != nil {
 			return err

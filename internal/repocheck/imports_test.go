@@ -16,7 +16,7 @@ const sharedByRoles = "internal/retries/... internal/workflow coordinator task/.
 // follows the rules of PKG. Any package may import a utility under internal/; see [isUtility].
 var importRules = []struct{ packages, mayImport, reason string }{
 	// The library, the master, the worker and the client.
-	{".", "submit worker coordinator access task/...", "the library is built on the client and the worker"},
+	{".", "submit worker coordinator access task/... internal/workflow internal/retries", "the library is built on the client and the worker"},
 	{"master/...", "master/... internal/placement " + sharedByRoles, "roles import neither each other nor the server"},
 	{"submit/...", "submit/... internal/audit internal/placement " + sharedByRoles, "roles import neither each other nor the server"},
 	{"worker/...", "worker/... " + sharedByRoles, "roles import neither each other nor the server"},

@@ -13,13 +13,15 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// Items splits a task's result into the values of a fan-out. A JSON array has one item per entry. Any
-// other result has one item per line that is not blank.
+// Items splits a task's result into the values of a fan-out. A JSON array has one item per entry, and
+// JSON's null has none. Any other result has one item per line that is not blank.
 func Items(result []byte) (items []json.RawMessage, err error) {
 	text := bytes.TrimSpace(result)
 	switch {
 	case !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0:
 		return nil, errors.New("it is not UTF-8 text")
+	case string(text) == "null": // Go encodes a nil slice this way
+		return nil, nil
 	case bytes.HasPrefix(text, []byte("[")):
 		// A truncated list must not run as a list of lines.
 		if err := json.Unmarshal(text, &items); err != nil {

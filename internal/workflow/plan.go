@@ -45,6 +45,9 @@ func Recurring(spec task.Spec, values [][]byte, chosen []array.Range) task.Spec 
 	return task.Spec{Owner: spec.Owner, Workflow: &task.Workflow{Plan: []task.Step{step}}}
 }
 
+// NoResultsFile is the only file in an array's entry in $MW_STEPS if no element has a result.
+const NoResultsFile = "empty"
+
 // FileName returns the name of a step's entry in $MW_STEPS, or "" if the step's name is too long.
 func FileName(step string) string {
 	if step = strings.ReplaceAll(step, "/", "%2F"); step == "." || step == ".." {

@@ -1,0 +1,152 @@
+package mw
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/mwqueue/mw/internal/workflow"
+	"github.com/mwqueue/mw/task"
+)
+
+// A Workflow describes a set of named steps and their dependencies. Add steps with [Kind.Step],
+// [Kind.StepEach] and [Kind.StepEachFrom], in any order. If a step is invalid, the error is returned
+// when the workflow is submitted or scheduled.
+//
+// Adding steps is not safe for concurrent use. A complete Workflow can be submitted many times.
+type Workflow struct {
+	name  string
+	steps []workflowStep
+	err   error // the first error from adding a step
+}
+
+type workflowStep struct {
+	task.Step
+	after  []stepDependency
+	isJSON bool // the step's kind uses the default codec
+}
+
+// A stepDependency refers to another step by name.
+type stepDependency struct {
+	name string
+	ends task.Ending
+	each task.Each
+}
+
+// NewWorkflow returns a workflow without steps. The mw command displays the name.
+func NewWorkflow(name string) *Workflow { return &Workflow{name: name} }
+
+// After makes a step wait until the named steps have succeeded. If one of them does not succeed, the
+// step is skipped. After is valid only for a step of a [Workflow].
+func After(steps ...string) Option { return dependOn("After", task.IfDone, steps) }
+
+// AfterFailed makes a step run only if the named steps have failed. It is valid only for a step of a
+// [Workflow].
+func AfterFailed(steps ...string) Option { return dependOn("AfterFailed", task.IfFailed, steps) }
+
+func dependOn(option string, ends task.Ending, steps []string) Option {
+	return Option{func(s *settings) error {
+		if s.step == nil {
+			return fmt.Errorf("%s is valid only for a step of a workflow", option)
+		}
+		for _, name := range steps {
+			s.step.after = append(s.step.after, stepDependency{name: name, ends: ends})
+		}
+		return nil
+	}}
+}
+
+// Step adds a step that runs one task of this kind. Later steps read its result with
+// [Kind.StepResult].
+func (k *Kind[A, R]) Step(w *Workflow, name string, args A, options ...Option) {
+	var step workflowStep
+	spec, err := k.specOf(args, options, settings{step: &step})
+	k.addStep(w, name, step, spec, err)
+}
+
+// StepEach adds a step that runs as an [Array], with one element for each entry of args. Later steps
+// read its results with [Kind.StepResults].
+func (k *Kind[A, R]) StepEach(w *Workflow, name string, args []A, options ...Option) {
+	var step workflowStep
+	spec, blocks, err := k.arraySpec(args, options, settings{step: &step})
+	step.Values = blocks
+	k.addStep(w, name, step, spec, err)
+}
+
+// StepEachFrom is like [Kind.StepEach], but takes the arguments from the result of the source step,
+// which must be a slice. If the slice is empty, the step succeeds without running. Both kinds must use
+// the default encoding.
+func (k *Kind[A, R]) StepEachFrom(w *Workflow, name, source string, options ...Option) {
+	step := workflowStep{after: []stepDependency{{source, task.IfDone, task.EachItem}}}
+	spec, err := k.buildSpec(settings{step: &step}, options)
+	k.addStep(w, name, step, spec, err)
+}
+
+func (k *Kind[A, R]) addStep(w *Workflow, name string, step workflowStep, spec task.Spec, err error) {
+	if err != nil {
+		w.err = cmp.Or(w.err, fmt.Errorf("step %s: %w", name, err))
+	}
+	_, step.isJSON = k.codec.(jsonCodec)
+	step.Name, step.Spec = name, spec
+	w.steps = append(w.steps, step)
+}
+
+// spec returns the workflow's spec. The caller sets base.schedule if the workflow recurs.
+func (w *Workflow) spec(base settings, options []Option) (task.Spec, error) {
+	if err := cmp.Or(w.err, base.apply(options)); err != nil {
+		return task.Spec{}, err
+	}
+	if len(w.steps) == 0 {
+		return task.Spec{}, errors.New("the workflow has no steps")
+	}
+	index := make(map[string]int, len(w.steps))
+	for i, step := range slices.Backward(w.steps) {
+		index[step.Name] = i
+	}
+	plan := make([]task.Step, len(w.steps))
+	for i, step := range w.steps {
+		plan[i] = step.Step
+		for _, d := range step.after {
+			source, ok := index[d.name]
+			switch {
+			case !ok:
+				return task.Spec{}, fmt.Errorf("step %s: there is no step %q", step.Name, d.name)
+			case d.each == task.EachItem && !(step.isJSON && w.steps[source].isJSON):
+				return task.Spec{}, fmt.Errorf("step %s: StepEachFrom does not support the Encoding option", step.Name)
+			}
+			plan[i].After = append(plan[i].After, task.StepAfter{Step: source, If: d.ends, Each: d.each})
+		}
+	}
+	base.spec.Name, base.spec.Workflow = w.name, &task.Workflow{Plan: plan}
+	spec := workflow.PrepareHooks(base.spec)
+	return spec, spec.Validate()
+}
+
+// Submit creates the workflow and all its steps atomically. The options apply to the workflow as a
+// whole. [Key], [Unique], [At], [In] and [Expire] are useful here; set the other options on the steps.
+func (w *Workflow) Submit(ctx context.Context, c *Client, options ...Option) (*WorkflowRun, error) {
+	spec, err := w.spec(settings{}, options)
+	if err != nil {
+		return nil, fmt.Errorf("mw: submit %s: %w", w.name, err)
+	}
+	// The handle is the only way to reach the steps, so this rules out the fallback for older masters.
+	spec.Requires = append(spec.Requires, task.WordWorkflow)
+	h, _, err := c.tasks.SubmitWorkflow(ctx, spec)
+	if err != nil {
+		return nil, fmt.Errorf("mw: submit %s: %w", w.name, err)
+	}
+	return &WorkflowRun{c, h}, nil
+}
+
+// Schedule is like [Kind.Schedule], but the master submits the whole workflow at each time. With
+// [NoOverlap], it skips a run while any step of the previous run is unfinished.
+func (w *Workflow) Schedule(ctx context.Context, c *Client, name string, times Times, options ...Option) error {
+	schedule := task.Schedule{Cron: times.cron}
+	spec, err := w.spec(settings{schedule: &schedule}, options)
+	if err != nil {
+		return fmt.Errorf("mw: schedule %s: %w", name, err)
+	}
+	return c.setSchedule(ctx, name, times, schedule, spec)
+}

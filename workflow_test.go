@@ -1,0 +1,59 @@
+package mw_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/mwqueue/mw"
+)
+
+func TestInvalidWorkflowsAreRejected(t *testing.T) {
+	k := mw.Define[int, int]("number")
+	for want, build := range map[string]func(*mw.Workflow){
+		"has no steps":         func(*mw.Workflow) {},
+		`there is no step "b"`: func(w *mw.Workflow) { k.Step(w, "a", 1, mw.After("b")) },
+		"dependency cycle":     func(w *mw.Workflow) { k.Step(w, "a", 1, mw.After("a")) },
+		"used twice":           func(w *mw.Workflow) { k.Step(w, "a", 1); k.Step(w, "a", 2) },
+		"a is an array":        func(w *mw.Workflow) { k.StepEach(w, "a", []int{1}); k.StepEachFrom(w, "b", "a") },
+		"only in Schedule":     func(w *mw.Workflow) { k.Step(w, "a", 1, mw.NoOverlap()) },
+	} {
+		w := mw.NewWorkflow("invalid")
+		build(w)
+		if _, err := w.Submit(t.Context(), client); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want an error with %q", err, want)
+		}
+	}
+	if _, err := k.Submit(t.Context(), client, 1, mw.After("a")); err == nil || !strings.Contains(err.Error(), "only for a step") {
+		t.Errorf("After outside a workflow: got %v", err)
+	}
+}
+
+func TestFanOutOverNilSliceRunsNothing(t *testing.T) {
+	none, each, last := mw.Define[int, []int]("none"), mw.Define[int, int]("each"), mw.Define[int, mw.None]("last")
+	mux := mw.NewMux()
+	none.Handle(mux, func(context.Context, int) ([]int, error) { return nil, nil })
+	each.Do(mux, func(_ context.Context, n int) error { t.Errorf("an element ran with %d", n); return nil })
+	last.Do(mux, func(ctx context.Context, _ int) error {
+		if _, err := none.StepResult(ctx, "none"); err == nil {
+			t.Error("StepResult succeeded for a step that is not a dependency")
+		}
+		results, err := each.StepResults(ctx, "each")
+		if len(results) > 0 {
+			t.Errorf("got the results %v", results)
+		}
+		return err
+	})
+	defer serve(mux)()
+	w := mw.NewWorkflow("empty")
+	last.Step(w, "last", 0, mw.After("each"))
+	each.StepEachFrom(w, "each", "none")
+	none.Step(w, "none", 0)
+	run, err := w.Submit(t.Context(), client)
+	if err == nil {
+		err = run.Wait(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
