@@ -134,7 +134,7 @@ func (c *Client) checkKeyHolder(ctx context.Context, key string) error {
 }
 
 func keyConflict(holder task.ID, key string) error {
-	return conflictError(fmt.Sprintf("%s holds the key %.100q; wait until that task has finished", holder, key))
+	return conflictError(fmt.Sprintf("%s holds the key %.100q; wait until that task has finished", holder, caller.UnscopedKey(key)))
 }
 
 // afterNamesakes returns the spec's dependencies, plus the unfinished tasks that have the spec's name.

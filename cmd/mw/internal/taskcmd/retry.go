@@ -39,9 +39,9 @@ that retry. "mw retry --name N" therefore reruns the rest of a failed workflow.
 With a filter, an array is retried with only its unsuccessful elements.
 
 The exit code is 1 if a task has not finished, or if --unique, --overlap or an
-array's concurrency limit excludes another run. Older tasks, which the master has
-moved to the history (see --retention in "mw help master"), can be retried only
-if their command and flags fit in 2 KiB.
+array's concurrency limit excludes another run. Older tasks, which the master
+has moved to the history (see --retention in "mw help master"), can be retried
+only if their command and flags fit in 2 KiB.
 
 A workflow is repeated with all of its steps; "mw resume" reruns only the rest.
 
