@@ -86,11 +86,20 @@ func (c *Client) Resubmit(ctx context.Context, original, spec task.Spec, e Eleme
 		spec.Key, spec.Unique = original.Key, true
 	}
 	h, err := c.submitRetry(ctx, spec, e)
-	if used, ok := errors.AsType[*KeyUsedError](err); ok {
-		if err = c.checkKeyHolder(ctx, used.Key); err == nil { // the holder has finished, but may keep the key
-			spec.Key, spec.Unique = "", false
-			h, err = c.submitRetry(ctx, spec, e)
+	for finished := task.ID(""); ; {
+		used, ok := errors.AsType[*KeyUsedError](err)
+		if !ok {
+			break
 		}
+		if err := c.checkKeyHolder(ctx, used.Key); err != nil {
+			return nil, err
+		}
+		// The holder may have just finished and released the key. If not, it keeps the key, as with --key.
+		if used.Task == finished {
+			spec.Key, spec.Unique = "", false
+		}
+		finished = used.Task
+		h, err = c.submitRetry(ctx, spec, e)
 	}
 	if err == nil && h.joined && spec.Unique {
 		return nil, keyConflict(h.id, spec.Key)

@@ -56,7 +56,7 @@ func (d Direct) retry(ctx context.Context, targets Targets, report func(of task.
 	if err := targets.Changes.Validate(); err != nil {
 		return InvalidError(err.Error())
 	}
-	order, err := d.retryOrder(ctx, targets.IDs)
+	order, arrays, err := d.retryOrder(ctx, targets.IDs)
 	if err != nil {
 		return err
 	}
@@ -64,6 +64,7 @@ func (d Direct) retry(ctx context.Context, targets Targets, report func(of task.
 	if !targets.Matched {
 		return r.retryNamed(ctx, targets.IDs, order)
 	}
+	r.arrays, r.merged = arrays, make(map[task.ID]bool)
 	for batch := range slices.Chunk(order, retryBatch) {
 		if err := r.retryMany(ctx, views(batch, func(i int) task.ID { return targets.IDs[i] })); err != nil {
 			return err
@@ -72,24 +73,27 @@ func (d Direct) retry(ctx context.Context, targets Targets, report func(of task.
 	return nil
 }
 
-// retryOrder returns the indexes of ids, sorted by [retries.Roots.Compare].
-func (d Direct) retryOrder(ctx context.Context, ids []task.ID) ([]int, error) {
-	roots := make(retries.Roots)
+// retryOrder returns the indexes of ids, sorted by [retries.Roots.Compare]. It also returns the
+// unsuccessful arrays among them, by the first run of their family.
+func (d Direct) retryOrder(ctx context.Context, ids []task.ID) (order []int, arrays map[task.ID][]task.ID, err error) {
+	roots, arrays := make(retries.Roots), make(map[task.ID][]task.ID)
 	for batch := range slices.Chunk(ids, retryBatch) {
 		tasks, err := d.Specs(ctx, batch)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		for _, t := range tasks {
-			roots.Add(t.ID, t.Spec)
+			if roots.Add(t.ID, t.Spec); t.Spec.Array != nil && !t.Ended.IsZero() && t.State != string(task.StatusDone) {
+				arrays[roots[t.ID]] = append(arrays[roots[t.ID]], t.ID)
+			}
 		}
 	}
-	order := make([]int, len(ids))
+	order = make([]int, len(ids))
 	for i := range order {
 		order[i] = i
 	}
 	slices.SortStableFunc(order, func(i, j int) int { return roots.Compare(ids[i], ids[j]) })
-	return order, nil
+	return order, arrays, nil
 }
 
 // RetryOne retries one task and returns the new task.
@@ -125,6 +129,9 @@ type retrier struct {
 	retries map[task.ID]task.ID // Maps each task to its retry, if that includes all elements.
 	partial map[task.ID]task.ID // Maps each family's first run to a retry of its unsuccessful elements.
 	pending []task.Spec         // The next batch.
+
+	arrays map[task.ID][]task.ID // The unsuccessful arrays that a filter matched, by family.
+	merged map[task.ID]bool      // The families whose arrays share one retry.
 }
 
 // retryNamed submits the tasks in the given order, and then reports them in the order of ids. An error
@@ -164,6 +171,15 @@ func (r *retrier) resubmit(ctx context.Context, id task.ID) (ref Ref, err error)
 	if t.Spec.Workflow != nil {
 		return r.repeatWorkflow(ctx, t)
 	}
+	if link := retries.LinkOf(id, t.Spec); len(r.arrays[link.FamilyRoot()]) > 1 && t.State != string(task.StatusDone) {
+		if r.merged[link.FamilyRoot()] {
+			return Ref{}, nil
+		}
+		if ref, err = r.resubmitFamily(ctx, link); err != nil || ref.ID != "" {
+			r.merged[link.FamilyRoot()] = true
+			return ref, err
+		}
+	}
 	spec, err := r.prepare(ctx, t)
 	if err != nil {
 		return Ref{}, err
@@ -177,6 +193,50 @@ func (r *retrier) resubmit(ctx context.Context, id task.ID) (ref Ref, err error)
 	}
 	r.retries[id] = h.ID()
 	return newRef(h), nil
+}
+
+// resubmitFamily submits one retry for several matched runs of an array, because a rule against
+// concurrent runs would refuse all but the first of separate retries. It returns the zero Ref and no
+// error if no remaining run has all of the elements to retry.
+func (r *retrier) resubmitFamily(ctx context.Context, member retries.Link) (Ref, error) {
+	family, err := r.Retries().Whole(ctx, member)
+	if errors.Is(err, submit.ErrNoTask) {
+		return Ref{}, nil
+	}
+	if err != nil {
+		return Ref{}, err
+	}
+	var rest []array.Range
+	matched := r.arrays[member.FamilyRoot()]
+	for i, run := range family {
+		if slices.Contains(matched, run.ID) {
+			rest = append(rest, family[i:].Outcome().Unsuccessful()...)
+		}
+	}
+	if rest = MergeRanges(rest); len(rest) == 0 || !slices.ContainsFunc(family, func(run retries.Run) bool { return run.ID == member.ID }) {
+		return Ref{}, nil
+	}
+	for _, source := range slices.Backward(family) {
+		if source.Status == "" || !source.Includes(rest) {
+			continue
+		}
+		t, _, err := r.Task(ctx, source.ID)
+		if err != nil {
+			return Ref{}, err
+		}
+		spec, err := r.prepare(ctx, t)
+		if err != nil {
+			return Ref{}, err
+		}
+		s := Selection{Ref: Ref{ID: source.ID}, Ranges: rest}
+		if err := r.open(ctx, &s); err != nil {
+			return Ref{}, err
+		}
+		ref, err := r.resubmitElements(ctx, s, spec, source)
+		r.partial[member.FamilyRoot()] = ref.ID
+		return ref, err
+	}
+	return Ref{}, nil
 }
 
 func (r *retrier) resubmitArray(ctx context.Context, id task.ID, spec task.Spec) (Ref, error) {

@@ -119,13 +119,16 @@ func (d Direct) Distinct(ctx context.Context, q submit.Query) (ids []task.ID, er
 		if err != nil {
 			return nil, fmt.Errorf("submit: %s: %w", id, err)
 		}
-		if family.Outcome().Superseded {
-			family = family[:1]
-		} else {
-			family = family[1:]
-		}
-		for _, run := range family {
-			omit[run.ID] = true
+		first, o := family[0], family.Outcome()
+		omit[id] = o.Superseded
+		for _, run := range family[1:] {
+			if o.Superseded && run.ID == o.ReplacedBy { // this run stands for the later runs
+				break
+			}
+			// A retry of some elements must not hide a later run that has others.
+			if !first.IsRetry() || run.Elements != nil && first.Includes(run.Ranges()) {
+				omit[run.ID] = true
+			}
 		}
 	}
 	return slices.DeleteFunc(ids, func(id task.ID) bool { return omit[id] }), nil

@@ -118,7 +118,10 @@ func (w *world) randomize(j, after *job) *job {
 
 // depend makes j depend on the success of another job, which it refers to by ID, name or key.
 func (w *world) depend(j, on *job) {
-	forms := []ops.Dependency{{After: task.After{Task: on.runs[0]}}, {Name: on.name}}
+	forms := []ops.Dependency{{After: task.After{Task: on.runs[0]}}}
+	if slices.ContainsFunc(on.runs, w.exists) {
+		forms = append(forms, ops.Dependency{Name: on.name})
+	}
 	if on.spec.Key != "" {
 		forms = append(forms, ops.Dependency{Key: on.spec.Key})
 	}
@@ -233,7 +236,7 @@ func (w *world) retryByName(j *job) {
 	ids := must(w.queue.Matching(w.ctx, submit.Query{Name: j.name, States: []string{"failed", "skipped"}}))
 	w.retry(ops.Targets{IDs: ids, Matched: true}, func(of, as task.ID) {
 		done, err := w.queue.Select(w.ctx, of, array.Selection{State: "done"})
-		if err != nil { // the run is a single task, or has no such elements
+		if err != nil || len(ids) > 1 { // the run has no such elements, or another run may need them
 			return
 		}
 		again := must(w.queue.Select(w.ctx, as)).Ranges

@@ -172,6 +172,14 @@ func resolveUnknown(o Outcome, r Run, later []Run) Outcome {
 	return o
 }
 
+// Includes reports whether the run is known to have all of the given elements.
+func (r Run) Includes(ranges []array.Range) bool {
+	return r.Elements != nil && slices.Equal(Intersect(r.Ranges(), ranges), ranges)
+}
+
+// Ranges returns the run's elements, or nil if they are unknown.
+func (r Run) Ranges() []array.Range { return Ranges(r.Elements, func(Span) bool { return true }) }
+
 // spans returns the run's elements, or nil if they are unknown.
 func (r Run) spans(isArray bool) []Span {
 	if isArray {
