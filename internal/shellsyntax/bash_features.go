@@ -161,11 +161,11 @@ func (f *finder) featureOf(node syntax.Node) string {
 	case *syntax.Redirect:
 		return redirectFeature(n)
 	case *syntax.WordIter:
-		return when(slices.ContainsFunc(n.Items, expandsBraces), "brace expansion")
+		return when(slices.ContainsFunc(n.Items, func(w *syntax.Word) bool { return expandsBraces(w, false) }), "brace expansion")
 	case *syntax.DeclClause:
 		return declarationFeature(n)
 	case *syntax.CallExpr:
-		if slices.ContainsFunc(n.Args, expandsBraces) {
+		if callExpandsBraces(n) {
 			return "brace expansion"
 		}
 		return f.callFeature(n)
