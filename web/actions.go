@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/task"
 )
@@ -25,6 +26,10 @@ type action struct {
 // maxActionBytes limits the size of an action's JSON.
 const maxActionBytes = 16 << 10
 
+// callerName is the user under which the audit log lists the UI's actions. A login key does not
+// identify a person.
+const callerName = "web-ui"
+
 func (p *Page) do(r *http.Request) (any, error) {
 	// Requiring JSON blocks forged requests, because an HTML form cannot send this content type.
 	if r.Header.Get("Content-Type") != "application/json" {
@@ -34,7 +39,7 @@ func (p *Page) do(r *http.Request) (any, error) {
 	if err := json.NewDecoder(http.MaxBytesReader(nil, r.Body, maxActionBytes)).Decode(&a); err != nil {
 		return nil, ops.InvalidError("read the request: " + err.Error())
 	}
-	confirmation, err := p.perform(r.Context(), a)
+	confirmation, err := p.perform(caller.With(r.Context(), caller.Identity{Name: callerName}), a)
 	return map[string]string{"said": confirmation}, err
 }
 

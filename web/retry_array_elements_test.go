@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mwqueue/mw/internal/audit"
 	"github.com/mwqueue/mw/local"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -60,6 +61,9 @@ func TestRetryRunsOnlySelectedElements(t *testing.T) {
 	id, err := task.ParseID(regexp.MustCompile(`\d*$`).FindString(reply.Said))
 	if err != nil {
 		t.Fatalf("%+v: %v", reply, err)
+	}
+	if entries, err := c.AuditLog().Read(ctx, audit.Query{User: "web-ui"}); err != nil || len(entries) != 1 || entries[0].Action != "retry" {
+		t.Errorf("the audit log has %+v (%v), want one retry by web-ui", entries, err)
 	}
 	again, err := c.Array(ctx, id)
 	if err != nil {

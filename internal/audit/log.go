@@ -60,6 +60,17 @@ func (l Log) Record(ctx context.Context, action, target, detail string) {
 	l.Warn(l.Append(ctx, Entry{Action: action, Target: target, Detail: detail}))
 }
 
+// RecordOutcome logs an operation that has returned err. A failed operation is logged only if it may
+// have taken effect.
+func (l Log) RecordOutcome(ctx context.Context, err error, e Entry) {
+	if errors.Is(err, coordinator.ErrUnknownOutcome) {
+		e.Detail = "(outcome unknown) " + e.Detail
+	} else if err != nil {
+		return
+	}
+	l.Warn(l.Append(ctx, e))
+}
+
 // Warn logs an error from [Log.Append], unless it is nil.
 func (l Log) Warn(err error) {
 	if err != nil {
@@ -76,7 +87,7 @@ func (l Log) Append(ctx context.Context, e Entry) error {
 		return err
 	}
 	part := settingsPart
-	if e.Count > 0 || strings.HasPrefix(e.Action, "cron ") {
+	if isPrivateSecret := strings.HasPrefix(e.Action, "secret ") && e.Target == ""; e.Count > 0 || isPrivateSecret || strings.HasPrefix(e.Action, "cron ") {
 		part = tasksPart
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTimeout)

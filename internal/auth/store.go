@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/audit"
 	"github.com/mwqueue/mw/task"
+	"github.com/rs/zerolog"
 )
 
 // Tokens manages a cluster's tokens. [Store] and the API client implement it.
@@ -20,9 +22,11 @@ type Tokens interface {
 	RevokeToken(ctx context.Context, name string) error
 }
 
-// A Store keeps tokens in ZooKeeper. With access files, it requires the master role.
+// A Store keeps tokens in ZooKeeper, and records each change in the audit log. With access files, it
+// requires the master role.
 type Store struct {
 	Sessions *coordinator.Client
+	Log      zerolog.Logger // receives a warning if the audit log cannot be written
 }
 
 // A record is the data of a token's znode. It never changes.
@@ -58,6 +62,11 @@ func (st Store) CreateToken(ctx context.Context, t Token) (secret string, err er
 	if errors.Is(err, coordinator.ErrNodeExists) {
 		err = ErrTokenExists
 	}
+	detail := fmt.Sprintf("role %s, owner %s", t.Role, t.Owner)
+	if !t.Expires.IsZero() {
+		detail += ", expires " + t.Expires.Format(time.RFC3339)
+	}
+	st.audit(ctx, err, audit.Entry{Action: "token create", Target: t.Name, Detail: detail})
 	if err != nil {
 		return "", fmt.Errorf("create token %s: %w", t.Name, err)
 	}
@@ -90,10 +99,15 @@ func (st Store) RevokeToken(ctx context.Context, name string) error {
 	if err = s.Delete(ctx, tokenPath(name), -1); errors.Is(err, coordinator.ErrNoNode) {
 		err = ErrNoToken
 	}
+	st.audit(ctx, err, audit.Entry{Action: "token revoke", Target: name})
 	if err != nil {
 		return fmt.Errorf("revoke token %s: %w", name, err)
 	}
 	return nil
+}
+
+func (st Store) audit(ctx context.Context, err error, e audit.Entry) {
+	audit.Log{Sessions: st.Sessions, Log: st.Log}.RecordOutcome(ctx, err, e)
 }
 
 // readRecords returns all records by name, and the zxid of the last change to the list. A malformed

@@ -37,13 +37,7 @@ func (d Direct) auditTasks(ctx context.Context, err error, action, detail string
 }
 
 func (d Direct) auditEntry(ctx context.Context, err error, e audit.Entry) error {
-	if errors.Is(err, coordinator.ErrUnknownOutcome) {
-		e.Detail = "(outcome unknown) " + e.Detail
-	} else if err != nil {
-		return err
-	}
-	log := d.AuditLog()
-	log.Warn(log.Append(ctx, e))
+	d.AuditLog().RecordOutcome(ctx, err, e)
 	return err
 }
 

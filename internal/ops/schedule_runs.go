@@ -79,6 +79,8 @@ func (d Direct) Backfill(ctx context.Context, name string, b Backfill, report fu
 	if s.Overlap != "" && s.Last.Ended.IsZero() {
 		previous = s.Last.ID
 	}
+	var submitted []task.ID
+	defer func() { _ = d.auditTasks(ctx, nil, "cron backfill", name, submitted...) }()
 	for _, at := range times {
 		run := BackfillRun{At: at, Task: existing[at.Unix()]}
 		if run.Exists = run.Task != ""; !run.Exists && !b.DryRun {
@@ -86,7 +88,7 @@ func (d Direct) Backfill(ctx context.Context, name string, b Backfill, report fu
 			if err != nil {
 				return fmt.Errorf("backfill %s: %w", at.Format(time.RFC3339), err)
 			}
-			if run.Task = h.ID(); s.Overlap != "" {
+			if run.Task, submitted = h.ID(), append(submitted, h.ID()); s.Overlap != "" {
 				previous = run.Task
 			}
 		}

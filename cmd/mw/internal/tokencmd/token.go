@@ -92,7 +92,7 @@ func withTokens(c *cli.Context, do func(auth.Tokens) error) error {
 		return err
 	}
 	connected()
-	if err = do(auth.Store{Sessions: sessions}); errors.Is(err, coordinator.ErrNoAuth) {
+	if err = do(auth.Store{Sessions: sessions, Log: cfg.Log}); errors.Is(err, coordinator.ErrNoAuth) {
 		return cmdline.WithHint(err, "managing tokens requires an access file with the role master or server, or an admin token")
 	}
 	return err
