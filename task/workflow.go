@@ -167,6 +167,9 @@ func (s Spec) validateWorkflow() error {
 	case len(w.Plan) > MaxSteps:
 		return fmt.Errorf("task: spec: the workflow has %d steps, but at most %d are allowed", len(w.Plan), MaxSteps)
 	}
+	if size := w.copiedParamBytes(); size > maxCopiedParamBytes {
+		return fmt.Errorf("task: spec: the parameters take %d MiB in all steps together, but at most %d MiB are allowed: pass large values in a file", size>>20, maxCopiedParamBytes>>20)
+	}
 	for _, name := range sortedNames(w.Params) {
 		if err := CheckParam(name); err != nil {
 			return fmt.Errorf("task: spec: %w", err)
@@ -187,6 +190,31 @@ func (s Spec) validateWorkflow() error {
 	}
 	_, err := w.Levels()
 	return cmp.Or(err, s.validateEach())
+}
+
+// maxCopiedParamBytes limits [Workflow.copiedParamBytes]. Without it, a small spec could expand to
+// gigabytes in a master.
+const maxCopiedParamBytes = 32 << 20
+
+// copiedParamBytes estimates the memory for the copies of the parameters in all steps and their hooks.
+func (w *Workflow) copiedParamBytes() (total int64) {
+	const entryOverhead = 48
+	var size int64
+	for name, value := range w.Params {
+		size += int64(len(name) + len(value) + entryOverhead)
+	}
+	var add func(*Spec)
+	add = func(s *Spec) {
+		if s != nil {
+			total += size
+			add(s.OnSuccess)
+			add(s.OnFailure)
+		}
+	}
+	for i := range w.Plan {
+		add(&w.Plan[i].Spec)
+	}
+	return total
 }
 
 func (s Step) validate(w *Workflow) error {
