@@ -136,6 +136,13 @@ func (c *cronRunner) submit(ctx context.Context, step schedule.Step) (*schedule.
 		step.Record.Error = err.Error()
 		return c.write(ctx, step, step.Record)
 	}
+	spec, _ := task.ParseSpec(step.Spec) // the schedule has been validated
+	if err := checkRoom(ctx, c.s, spec); errors.Is(err, errNoRoom) {
+		step.Record.Error = err.Error()
+		return c.write(ctx, step, step.Record)
+	} else if err != nil {
+		return nil, "", err
+	}
 	create := coordinator.CreateOp(task.PathPrefix, step.Spec, coordinator.Sequential)
 	state, made, err := c.write(ctx, step, step.Record, create)
 	for n := 0; n < maxSkippedNumbers && errors.Is(err, coordinator.ErrNodeExists); n++ {

@@ -50,7 +50,7 @@ func (j jobRunner) createSteps(ctx context.Context, job board.Job, spec task.Spe
 	c := &stepCreator{jobRunner: j, key: key, id: job.Unit.ID(), spec: spec, created: make(map[string]task.ID)}
 	m, err := c.createAll(ctx)
 	switch {
-	case isDefinite(err):
+	case errors.Is(err, errNoRoom), isDefinite(err):
 		return ending(task.StatusFailed, "cannot create its steps: %v", err), nil
 	case err != nil:
 		return board.JobResult{}, err
@@ -61,6 +61,11 @@ func (j jobRunner) createSteps(ctx context.Context, job board.Job, spec task.Spe
 func (c *stepCreator) createAll(ctx context.Context) (m workflow.Manifest, err error) {
 	if err := c.begin(ctx); err != nil {
 		return m, err
+	}
+	if len(c.created) == 0 { // otherwise an earlier creator has admitted the steps
+		if err := checkRoom(ctx, c.s, c.spec); err != nil {
+			return m, err
+		}
 	}
 	levels, _ := c.spec.Workflow.Levels() // the spec has been validated
 	for _, level := range levels {
