@@ -112,7 +112,12 @@ func (d Direct) Select(ctx context.Context, id task.ID, which ...array.Selection
 		s.Ranges = slices.Collect(s.progress.Ranges(0, func(l array.Letter) bool { return l != array.NotChosen }))
 		return s, nil
 	}
+	seen := make(map[array.Selection]bool) // Each selection by state scans the whole array.
 	for _, w := range which {
+		if seen[w] {
+			continue
+		}
+		seen[w] = true
 		found := w.Of(s.Shape, s.progress)
 		if len(found) == 0 {
 			text := cmp.Or(w.State, strconv.Itoa(w.First))

@@ -30,7 +30,7 @@ func (s *Server) routeTasks() {
 		if err := checkBatch(len(in.Body.IDs)); err != nil {
 			return api.Tasks{}, err
 		}
-		tasks, err := c.queue.Lookup(ctx, in.Body.IDs)
+		tasks, err := c.queue.Lookup(ctx, uniqueIDs(in.Body.IDs))
 		return api.Tasks{Tasks: c.redactTasks(tasks)}, err
 	})
 	handle(s, api.GetTask, (*call).getTask)
@@ -59,6 +59,17 @@ func (s *Server) routeTasks() {
 		return api.Count{Count: n}, err
 	})
 	handleStream(s, api.WaitTasks, (*call).waitTasks)
+}
+
+// uniqueIDs returns the IDs in order, without repetitions. Otherwise a short request that repeats the
+// ID of a large task would make the server read gigabytes.
+func uniqueIDs(ids []task.ID) []task.ID {
+	seen := make(map[task.ID]bool, len(ids))
+	return slices.DeleteFunc(slices.Clone(ids), func(id task.ID) bool {
+		repeated := seen[id]
+		seen[id] = true
+		return repeated
+	})
 }
 
 func (c *call) allTasks(ctx context.Context, in api.ListQuery, send func(ops.Task) error) (api.None, error) {
@@ -137,24 +148,38 @@ func (c *call) waitTasks(ctx context.Context, in api.Body[api.WaitRequest], send
 	defer cancel()
 	var mu sync.Mutex // protects end
 	end := api.Unfinished{Unfinished: []task.ID{}}
+	positions := make(map[ops.Ref][]int) // Repetitions of a task share one wait and one copy of its result.
 	for i, ref := range refs {
+		ref.Joined = false
+		positions[ref] = append(positions[ref], i)
+	}
+	for ref, at := range positions {
+		// report sends a frame for each of the task's positions from "first" on.
+		report := func(first int, w api.Waited) (err error) {
+			for _, i := range at {
+				if w.Index, w.ID = i, ref.ID; i >= first && err == nil {
+					err = send(w)
+				}
+			}
+			return err
+		}
 		g.Go(func() error {
 			// Read the result first, so that a wait of zero still reports finished tasks.
 			ref := c.queue.Attach(ref)
 			r, err := c.queue.Result(ctx, ref)
 			if errors.Is(err, submit.ErrNotEnded) {
-				if stamp := ref.CurrentStamp(); i >= len(in.Body.IDs) && ref.Stamp == "" && stamp != "" {
-					_ = send(api.Waited{Index: i, ID: ref.ID, Stamp: stamp}) // A failed write cancels ctx.
+				if stamp := ref.CurrentStamp(); ref.Stamp == "" && stamp != "" {
+					_ = report(len(in.Body.IDs), api.Waited{Stamp: stamp}) // A failed write cancels ctx.
 				}
 				if r, err = c.queue.Wait(waiting, ref); err != nil && waiting.Err() != nil && ctx.Err() == nil {
 					mu.Lock()
 					defer mu.Unlock()
-					end.Unfinished = append(end.Unfinished, ref.ID)
+					end.Unfinished = append(end.Unfinished, slices.Repeat([]task.ID{ref.ID}, len(at))...)
 					return nil
 				}
 			}
 			if errors.Is(err, submit.ErrNoTask) {
-				return send(api.Waited{Index: i, ID: ref.ID, Error: api.NewProblem(err)})
+				return report(0, api.Waited{Error: api.NewProblem(err)})
 			}
 			if err != nil {
 				return err
@@ -163,7 +188,7 @@ func (c *call) waitTasks(ctx context.Context, in api.Body[api.WaitRequest], send
 			if err != nil {
 				return err
 			}
-			return send(api.Waited{Index: i, ID: ref.ID, Outcome: &outcome})
+			return report(0, api.Waited{Outcome: &outcome})
 		})
 	}
 	err := g.Wait()
