@@ -88,6 +88,7 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 	c.wg.Go(func() { watchCounter(term.Context(), c.s, &c.m.counters, log) })
 	c.wg.Go(newCronRunner(c.s, term, log).run)
 	c.wg.Go(l.health.run)
+	c.wg.Go(func() { expireLeases(c.s, term, log) })
 	c.reader = reader{s: c.s, term: term, keys: keeper, retries: l.writer.retries, log: log}
 	log.Info().Int("unread", c.b.Counts().Unexamined).Int("workers", len(c.b.Workers())).Dur("took", time.Since(began)).Msg("elected")
 

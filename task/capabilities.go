@@ -8,6 +8,7 @@ import (
 	"github.com/mwqueue/mw/internal/backlog"
 	"github.com/mwqueue/mw/internal/bulk"
 	"github.com/mwqueue/mw/internal/cronsyntax"
+	"github.com/mwqueue/mw/internal/lease"
 	"github.com/mwqueue/mw/internal/owners"
 	"github.com/mwqueue/mw/internal/secret"
 )
@@ -17,7 +18,7 @@ import (
 // If a new spec field must not be ignored by older versions, it needs a new capability.
 func Words() []string {
 	return []string{"requires", wordStdin, wordQueue, wordAfter, wordRetry, wordOnce, wordExpire, wordHeld, wordNeeds, wordAt, wordHooks, wordHeldWith, WordDrain, WordSchedule, WordArray, bulk.Capability, backlog.Capability,
-		wordShell, secret.Capability, WordAfterRetries, cronsyntax.Capability, owners.Capability, WordWorkflow}
+		wordShell, secret.Capability, WordAfterRetries, cronsyntax.Capability, owners.Capability, lease.Capability, WordWorkflow}
 }
 
 const (

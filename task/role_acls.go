@@ -11,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/internal/backlog"
 	"github.com/mwqueue/mw/internal/bulk"
 	"github.com/mwqueue/mw/internal/deaths"
+	"github.com/mwqueue/mw/internal/lease"
 	"github.com/mwqueue/mw/internal/owners"
 	"github.com/mwqueue/mw/internal/secret"
 	"github.com/mwqueue/mw/internal/workerhealth"
@@ -124,6 +125,9 @@ var accessTable = []struct {
 	{bulk.RemovalsPath + "/*", Access{Read: RoleViewer}},
 	{workerhealth.Path, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
 	{workerhealth.Path + "/*", Access{Read: RoleViewer, Write: RoleMaster}},
+
+	{lease.Dir, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
+	{lease.Path("*"), Access{Read: RoleViewer, Write: RoleMaster}},
 
 	{TokensPath, Access{Read: RoleMaster, Create: RoleMaster, Delete: RoleMaster}},
 	{TokensPath + "/*", Access{Read: RoleMaster}},

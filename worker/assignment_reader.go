@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/turns"
@@ -20,7 +21,7 @@ import (
 type reader struct {
 	s        batchReader
 	instance string
-	tree     string // identifies the cluster's znode tree; see treeID
+	tree     string // identifies the cluster's znode tree; see attempts.TreeID
 	lease    uint64
 	log      zerolog.Logger
 
@@ -243,18 +244,5 @@ func parseSpec(data []byte, isUnit bool, err error) (task.Spec, error) {
 	if err != nil {
 		return task.Spec{}, fmt.Errorf("read task: %w", err)
 	}
-	spec, err := task.ParseSpec(data)
-	if unknown := spec.Unknown(task.Words()); len(unknown) > 0 {
-		return spec, errors.New(task.UnknownText("this worker", unknown))
-	}
-	if err == nil {
-		err = spec.Validate()
-	}
-	if err == nil && (spec.Control != "" || spec.Workflow != nil || spec.AwaitsItems()) {
-		err = errors.New("worker: a control task can only be handled by the master")
-	}
-	if err == nil && isUnit != (spec.Array != nil) {
-		err = errors.New("worker: invalid assignment: arrays must be assigned as element ranges, and other tasks must not")
-	}
-	return spec, err
+	return attempts.ParseSpec(data, isUnit, task.Words())
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/attempts"
 	"golang.org/x/sys/unix"
 )
 
@@ -32,7 +33,7 @@ func TestTreeIDsAreDistinct(t *testing.T) {
 		{Czxid: 3, Ctime: made.Add(time.Hour)}, // another ensemble
 		{Czxid: 9, Ctime: made},                // another chroot in the same ensemble
 	} {
-		names[treeID(stat)] = true
+		names[attempts.TreeID(stat)] = true
 	}
 	if len(names) != 3 {
 		t.Errorf("names = %v", names)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/boottime"
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -93,7 +94,7 @@ func (i *instance) tryRegister(ctx context.Context, data []byte) error {
 	if !exists { // the znode was deleted after the call to EnsureTree
 		return coordinator.ErrTryLater
 	}
-	i.tree = treeID(tasks)
+	i.tree = attempts.TreeID(tasks)
 	i.w.dir.outputs.SetTree(i.tree)
 	_, err = i.s.Multi(ctx,
 		coordinator.CreateOp(task.AssignmentsPath(i.name), i.w.drain, coordinator.Persistent),
@@ -107,12 +108,6 @@ func (i *instance) tryRegister(ctx context.Context, data []byte) error {
 		err = coordinator.ErrNodeExists
 	}
 	return err
-}
-
-// treeID returns an ID for a cluster's znode tree. The ID is derived from the creation zxid and
-// time of /tasks, which is created once per tree.
-func treeID(tasks coordinator.Stat) string {
-	return fmt.Sprintf("%x-%x", tasks.Czxid, tasks.Ctime.UnixMilli())
 }
 
 // watchRegistration ends the instance if its registration is deleted, because the master then

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/internal/bulk"
 	"github.com/mwqueue/mw/task"
 )
@@ -40,7 +41,7 @@ func (i *instance) watchRemovals(ctx context.Context) {
 				removed = append(removed, set)
 			}
 		}
-		err = i.w.dir.outputs.RemoveTasks(treeID(tasks), func(n task.Seq) bool {
+		err = i.w.dir.outputs.RemoveTasks(attempts.TreeID(tasks), func(n task.Seq) bool {
 			return slices.ContainsFunc(removed, func(s bulk.Set) bool { return s.Has(uint32(n)) })
 		})
 		if err != nil {

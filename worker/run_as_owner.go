@@ -79,7 +79,7 @@ func (t *userTable) choose(a *attempt) error {
 		err = fmt.Errorf(`%w; use "mw login", or start the worker with --run-as USER for such tasks`, seal.ErrUnsealed)
 	}
 	if err != nil {
-		return refusal{localError{fmt.Errorf("worker %s runs tasks as their owners, but %w", t.cfg.Name, err)}}
+		return refusal{Err: localError{fmt.Errorf("worker %s runs tasks as their owners, but %w", t.cfg.Name, err)}}
 	}
 	return nil
 }

@@ -40,7 +40,7 @@ const maxErrorText = 2 << 10
 // attempt is one run of a task by one worker instance.
 type attempt struct {
 	instance string
-	tree     string // identifies the cluster's znode tree; see treeID
+	tree     string // identifies the cluster's znode tree; see attempts.TreeID
 	lease    uint64 // the number of the guard lease, which is the instance's number
 	task     task.ID
 	number   int             // starts at 1; see exceedsLimit

@@ -3,14 +3,13 @@ package worker
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/internal/mask"
 	"github.com/mwqueue/mw/internal/seal"
-	"github.com/mwqueue/mw/internal/secret"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -23,9 +22,7 @@ type grant struct {
 }
 
 // A refusal is the reason why a task does not get the secrets or the account that it needs.
-type refusal struct{ error }
-
-func (r refusal) Unwrap() error { return r.error }
+type refusal = attempts.Refusal
 
 // authorize sets a.grant, or a.fault if the task is refused. An array is authorized once per unit.
 // An error means that this worker could not decide.
@@ -54,50 +51,16 @@ func (w *Worker) authorize(ctx context.Context, a *attempt) error {
 
 // verifyOwner sets a.owner if the task has a valid seal. It refuses a task with an invalid seal,
 // which would otherwise run with other secrets or as another user than its submitter expects.
-func (w *Worker) verifyOwner(ctx context.Context, a *attempt) error {
-	if a.spec.Seal == "" {
-		return nil
-	}
-	for range 2 { // the cached key may have been replaced
-		key, err := w.sealKey.Get(ctx, a.session)
-		if errors.Is(err, seal.ErrDamagedKey) || errors.Is(err, coordinator.ErrNoAuth) {
-			return refusal{err}
-		}
-		if err != nil {
-			return err
-		}
-		if key.Verify(a.spec) == nil {
-			a.owner = a.spec.Owner
-			return nil
-		}
-		w.sealKey.Forget()
-	}
-	return refusal{seal.ErrInvalid}
+func (w *Worker) verifyOwner(ctx context.Context, a *attempt) (err error) {
+	a.owner, err = attempts.VerifyOwner(ctx, a.session, &w.sealKey, a.spec)
+	return err
 }
 
 // readSecrets reads the task's secrets. A private secret of the owner overrides a shared secret.
 func (a *attempt) readSecrets(ctx context.Context) error {
-	values := make(map[string]string, len(a.spec.Secrets))
-	for _, variable := range slices.Sorted(maps.Keys(a.spec.Secrets)) {
-		name := a.spec.Secrets[variable]
-		data, _, err := a.tasks.Get(ctx, secret.Path(a.owner, name))
-		if errors.Is(err, coordinator.ErrNoNode) && a.owner != "" {
-			data, _, err = a.tasks.Get(ctx, secret.Path("", name))
-		}
-		switch {
-		case errors.Is(err, coordinator.ErrNoNode) && a.owner != "":
-			return refusal{fmt.Errorf(`the secret %s does not exist, neither for the owner %s nor as a shared secret; create it with "mw secret set %[1]s"`, name, a.owner)}
-		case errors.Is(err, coordinator.ErrNoNode):
-			return refusal{fmt.Errorf(`the secret %s does not exist; create it with "mw secret set %[1]s" (private secrets require a task that was submitted with a token)`, name)}
-		case errors.Is(err, coordinator.ErrNoAuth):
-			return refusal{fmt.Errorf("read the secret %s: %w", name, err)}
-		case err != nil:
-			return fmt.Errorf("read the secret %s: %w", name, err)
-		}
-		if err := secret.CheckValue(string(data)); err != nil { // the znode was written by hand
-			return refusal{fmt.Errorf("the secret %s is invalid: %w", name, err)}
-		}
-		values[variable] = string(data)
+	values, err := attempts.ReadSecrets(ctx, a.tasks, a.owner, a.spec)
+	if err != nil {
+		return err
 	}
 	a.secrets = values
 	a.mask = mask.New(a.secretValues())

@@ -56,7 +56,7 @@ type instance struct {
 	w      *Worker
 	s      *coordinator.Session
 	name   string
-	tree   string // identifies the cluster's znode tree (see treeID); set by register
+	tree   string // identifies the cluster's znode tree (see attempts.TreeID); set by register
 	number uint64 // identifies the lease of this instance's commands
 	log    zerolog.Logger
 

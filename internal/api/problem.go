@@ -83,6 +83,7 @@ var sentinels = []struct {
 	{"unknown_outcome", http.StatusServiceUnavailable, coordinator.ErrUnknownOutcome},
 	{"unconfirmed", http.StatusServiceUnavailable, ops.ErrUnconfirmed},
 
+	{"lease_expired", http.StatusGone, ErrLeaseExpired},
 	{"gone", http.StatusGone, submit.ErrGone},
 	{"elements_gone", http.StatusGone, ops.ErrElementsGone},
 	{"no_task", http.StatusNotFound, submit.ErrNoTask},

@@ -72,6 +72,8 @@ var samples = map[string]sample{
 	"setSharedSecret":     {body: `{"value":"` + canary + `"}`},
 	"removeSecret":        {before: `PUT /v1/secrets/alice {"value":"` + canary + `"}`},
 	"removeSharedSecret":  {before: `PUT /v1/shared-secrets/alice {"value":"` + canary + `"}`},
+	"registerWorker":      {body: `{"name":"r","handlers":["remote"]}`},
+	"reportJobs":          {body: `{"reports":[]}`},
 	"createToken":         {body: `{"name":"carol","role":"user"}`},
 	"revokeToken":         {name: "dave", before: `POST /v1/tokens {"name":"dave","role":"user"}`},
 }
@@ -130,6 +132,9 @@ func (f *fixture) tryRoute(op api.Operation, target func(string) task.ID) string
 	s := samples[op.Name]
 	if s.target == "" && strings.Contains(op.Path, "/elements") {
 		s.target = "array"
+	}
+	if strings.HasPrefix(op.Path, "/v1/remote-workers/") {
+		s.name = f.register(`{"name":"r","handlers":["remote"]}`).instance
 	}
 	id := target(cmp.Or(s.target, "done"))
 	seq, _ := id.Seq()

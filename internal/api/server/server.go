@@ -103,6 +103,7 @@ func New(cfg Config) (*Server, error) {
 	s.routeSchedules()
 	s.routeTokens()
 	s.routeSecrets()
+	s.routeRemoteWorkers()
 	return s, nil
 }
 

@@ -1,0 +1,141 @@
+package api
+
+import (
+	"encoding/json"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/task"
+)
+
+// These routes are the protocol of remote workers; see docs/reference/remote-workers.md.
+var (
+	RegisterWorker = Call[Body[WorkerRequest], WorkerLease]{
+		Name: "registerWorker", Method: "POST", Path: "/v1/remote-workers", Role: auth.Worker, Once: true, Status: http.StatusCreated,
+		Summary: "Register a remote worker",
+	}
+	SendHeartbeat = Call[Named[Heartbeat], DrainState]{
+		Name: "sendHeartbeat", Method: "POST", Path: "/v1/remote-workers/{name}/heartbeat", Role: auth.Worker,
+		Summary: "Renew a remote worker's lease, and report progress",
+	}
+	FetchJobs = Call[Named[Fetch], Fetched]{
+		Name: "fetchJobs", Method: "POST", Path: "/v1/remote-workers/{name}/fetch", Role: auth.Worker, MaxBody: MaxBatchBody,
+		Summary: "Report finished jobs, and wait for new jobs and cancellations",
+	}
+	ReportJobs = Call[Named[Reports], Reported]{
+		Name: "reportJobs", Method: "POST", Path: "/v1/remote-workers/{name}/reports", Role: auth.Worker, MaxBody: MaxBatchBody,
+		Summary: "Report finished jobs",
+	}
+	DeregisterWorker = Call[Name, None]{
+		Name: "deregisterWorker", Method: "DELETE", Path: "/v1/remote-workers/{name}", Role: auth.Worker, Once: true,
+		Summary: "Remove a remote worker that has reported all of its jobs",
+	}
+)
+
+// ErrLeaseExpired means that a remote worker is not registered.
+var ErrLeaseExpired = errors.New("the worker is not registered, or its lease has expired; stop its jobs and register again")
+
+// A WorkerRequest describes a remote worker.
+type WorkerRequest struct {
+	Name     string            `json:"name"`
+	Slots    int               `json:"slots,omitempty" doc:"The number of jobs that run concurrently. Default: 1."`
+	Handlers []string          `json:"handlers,omitempty"`
+	Queues   []string          `json:"queues,omitempty" doc:"Default: all queues."`
+	Labels   map[string]string `json:"labels,omitempty"`
+	Offers   map[string]int64  `json:"offers,omitempty"`
+	TTL      Duration          `json:"ttl,omitzero" doc:"The lease's time to live, from 1s to 1h. Default: 40s."`
+	Host     string            `json:"host,omitempty"`
+	PID      int               `json:"pid,omitempty"`
+	Version  string            `json:"version,omitempty"`
+}
+
+// A WorkerLease is the result of a registration.
+type WorkerLease struct {
+	Instance string  `json:"instance" doc:"The name in the paths of all further requests."`
+	TTL      float64 `json:"ttl" doc:"In seconds."`
+}
+
+// A Heartbeat renews a lease.
+type Heartbeat struct {
+	Draining bool          `json:"draining,omitempty" doc:"The worker is shutting down and accepts no new jobs. This is permanent."`
+	Progress []JobProgress `json:"progress,omitempty" doc:"Replaces the progress of all jobs."`
+}
+
+// JobProgress is the progress of a running job.
+type JobProgress struct {
+	ID   string  `json:"id"`
+	Part float64 `json:"part" doc:"The completed fraction, from 0 to 1."`
+	Text string  `json:"text,omitempty"`
+}
+
+// A DrainState describes an operator's request to drain the worker.
+type DrainState struct {
+	Draining bool     `json:"draining"`
+	StopIn   *float64 `json:"stop_in,omitempty" doc:"The seconds until the worker must interrupt its jobs."`
+}
+
+// A Fetch asks for jobs.
+type Fetch struct {
+	Reports  []JobReport `json:"reports,omitempty"`
+	Held     []string    `json:"held,omitempty" doc:"The IDs of all received jobs whose reports are neither acknowledged nor in this request."`
+	Stopping []string    `json:"stopping,omitempty" doc:"The held jobs that an earlier response has listed in stop."`
+	Max      int         `json:"max,omitempty" doc:"The maximum number of new jobs. With 0, the request waits only for cancellations."`
+	Wait     Duration    `json:"wait,omitzero" doc:"How long to wait for a job or a cancellation, at most 50s."`
+}
+
+// Fetched is the response to a [Fetch].
+type Fetched struct {
+	Jobs []Job     `json:"jobs"`
+	Stop []JobStop `json:"stop"`
+	Reported
+}
+
+// A JobStop instructs the worker to stop a job.
+type JobStop struct {
+	ID     string `json:"id"`
+	Reason string `json:"reason" doc:"\"cancelled\" or \"revoked\"."`
+}
+
+// A Job is one attempt of a task.
+type Job struct {
+	ID             string            `json:"id" doc:"An opaque string that identifies the attempt."`
+	Task           task.ID           `json:"task"`
+	Attempt        int               `json:"attempt"`
+	Fence          int64             `json:"fence" doc:"The fencing token."`
+	IdempotencyKey string            `json:"idempotency_key" doc:"The same in every attempt of the task."`
+	Handler        string            `json:"handler"`
+	Payload        json.RawMessage   `json:"payload,omitempty"`
+	Name           string            `json:"name,omitempty"`
+	Queue          string            `json:"queue"`
+	Owner          string            `json:"owner,omitempty"`
+	Env            map[string]string `json:"env,omitempty"`
+	Secrets        map[string]string `json:"secrets,omitempty"`
+	ScheduledAt    time.Time         `json:"scheduled_at,omitzero"`
+	Timeout        float64           `json:"timeout,omitempty" doc:"The time limit in seconds, from the job's start."`
+	ExpiresIn      float64           `json:"expires_in,omitempty" doc:"The seconds until the task expires, from this response."`
+}
+
+// Reports holds the outcomes of jobs.
+type Reports struct {
+	Reports []JobReport `json:"reports"`
+}
+
+// A JobReport is the outcome of a job.
+type JobReport struct {
+	ID         string    `json:"id"`
+	Outcome    string    `json:"outcome" doc:"One of done, failed, snoozed, timed_out, expired, cancelled, interrupted and returned."`
+	Result     task.Tail `json:"result,omitempty" doc:"At most 64 KiB."`
+	Error      string    `json:"error,omitempty"`
+	Stdout     task.Tail `json:"stdout,omitempty" doc:"The complete output. Only its end is stored."`
+	Stderr     task.Tail `json:"stderr,omitempty"`
+	Took       Duration  `json:"took,omitzero" doc:"The run time."`
+	Permanent  bool      `json:"permanent,omitempty" doc:"The failure must not be retried."`
+	RetryAfter Duration  `json:"retry_after,omitzero" doc:"The delay before a failed or snoozed task runs again."`
+}
+
+// Reported acknowledges reports.
+type Reported struct {
+	Stale []string `json:"stale" doc:"The jobs whose reports had no effect, because they were reported before or were revoked."`
+}

@@ -1,0 +1,46 @@
+// Package attempts holds the rules for starting an attempt that native and remote workers share.
+package attempts
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/google/uuid"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/task"
+)
+
+// ParseSpec parses an assigned task's spec. The error explains why a worker with the given
+// capabilities cannot run the task.
+func ParseSpec(data []byte, isUnit bool, knows []string) (task.Spec, error) {
+	spec, err := task.ParseSpec(data)
+	if unknown := spec.Unknown(knows); len(unknown) > 0 {
+		return spec, errors.New(task.UnknownText("this worker", unknown))
+	}
+	if err == nil {
+		err = spec.Validate()
+	}
+	if err == nil && (spec.Control != "" || spec.Workflow != nil || spec.AwaitsItems()) {
+		err = errors.New("worker: a control task can only be handled by the master")
+	}
+	if err == nil && isUnit != (spec.Array != nil) {
+		err = errors.New("worker: invalid assignment: arrays must be assigned as element ranges, and other tasks must not")
+	}
+	return spec, err
+}
+
+// TreeID returns an ID for a cluster's znode tree. The ID is derived from the creation zxid and
+// time of /tasks, which is created once per tree.
+func TreeID(tasks coordinator.Stat) string {
+	return fmt.Sprintf("%x-%x", tasks.Czxid, tasks.Ctime.UnixMilli())
+}
+
+// keyNamespace is the namespace of the name-based UUIDs that IdempotencyKey returns. Changing it,
+// or the name, would give a task two keys during a rolling upgrade.
+var keyNamespace = uuid.MustParse("6f1c0b52-93d4-4c7e-a8b1-5d2e7c40f9a3")
+
+// IdempotencyKey returns the UUID that all attempts of a task or array element share.
+func IdempotencyKey(tree string, id task.ID, key string) string {
+	return uuid.NewSHA1(keyNamespace, []byte(tree+"/"+string(id)+"/"+key)).String()
+}

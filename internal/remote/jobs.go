@@ -1,0 +1,184 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/attempts"
+	"github.com/mwqueue/mw/internal/mask"
+	"github.com/mwqueue/mw/task"
+)
+
+// A jobID identifies one assignment. It includes the attempt's number, which a cancelled assignment
+// may lack.
+type jobID struct {
+	task    task.ID
+	attempt int
+	fence   int64
+}
+
+func (id jobID) String() string { return fmt.Sprintf("%s:%d:%d", id.task, id.attempt, id.fence) }
+
+func parseJobID(text string) (id jobID, err error) {
+	name, rest, _ := strings.Cut(text, ":")
+	attempt, fence, _ := strings.Cut(rest, ":")
+	id.task = task.ID(name)
+	id.attempt, _ = strconv.Atoi(attempt)
+	id.fence, _ = strconv.ParseInt(fence, 10, 64)
+	if _, ok := id.task.Seq(); !ok || id.attempt < 1 || id.attempt > task.MaxAttempts || id.String() != text {
+		return id, invalidf("%.80q is not a job ID; use the id of a fetched job", text)
+	}
+	return id, nil
+}
+
+// A job is an assignment of a remote worker.
+type job struct {
+	jobID
+	assigned  task.Assignment
+	stat      coordinator.Stat // of the assignment
+	cancelled bool             // the assignment is a cancel marker, whose zxid is not the job's fence
+
+	// These fields are set by Worker.load.
+	spec    task.Spec
+	fault   error     // why the task cannot run
+	expires time.Time // in server time; zero if the task does not expire
+	secrets map[string]string
+	mask    *mask.Masker
+}
+
+func (w *Worker) path(j *job) string {
+	if j.cancelled {
+		return task.CancelPath(w.instance, j.task)
+	}
+	return task.AssignmentPath(w.instance, j.task)
+}
+
+// readJobs reads assignments. It returns nil in place of each missing assignment.
+func (w *Worker) readJobs(ctx context.Context, names []string) ([]*job, error) {
+	paths, jobs := make([]string, len(names)), make([]*job, len(names))
+	for i, name := range names {
+		paths[i] = task.AssignmentPath(w.instance, task.ID(name))
+	}
+	for i, got := range w.s.GetEach(ctx, paths) {
+		if errors.Is(got.Err, coordinator.ErrNoNode) {
+			continue
+		}
+		if got.Err != nil {
+			return nil, got.Err
+		}
+		name, cancelled := task.CutCancel(names[i])
+		a := task.ParseAssignment(got.Bytes)
+		jobs[i] = &job{jobID: jobID{task.ID(name), a.Attempt, got.Stat.Czxid}, assigned: a, stat: got.Stat, cancelled: cancelled}
+	}
+	return jobs, nil
+}
+
+// listJobs returns all of the worker's assignments, oldest first.
+func (w *Worker) listJobs(ctx context.Context) ([]*job, error) {
+	names, _, err := w.s.Children(ctx, task.AssignmentsPath(w.instance))
+	if err != nil {
+		return nil, expiredIfMissing(err)
+	}
+	jobs, err := w.readJobs(ctx, names)
+	if err != nil {
+		return nil, err
+	}
+	for i, j := range jobs {
+		if j == nil { // The assignment was reported or cancelled after the listing.
+			marker, err := w.readJobs(ctx, []string{names[i] + task.CancelSuffix})
+			if err != nil {
+				return nil, err
+			}
+			jobs[i] = marker[0]
+		}
+	}
+	jobs = slices.DeleteFunc(jobs, func(j *job) bool { return j == nil })
+	slices.SortFunc(jobs, func(a, b *job) int { return cmp.Or(cmp.Compare(a.fence, b.fence), task.CompareIDs(a.task, b.task)) })
+	return jobs, nil
+}
+
+// findJobs loads the jobs with the given IDs. It returns nil in place of each stale job.
+func (w *Worker) findJobs(ctx context.Context, texts []string) (jobs []*job, err error) {
+	ids, names := make([]jobID, len(texts)), make([]string, len(texts))
+	for i, text := range texts {
+		if ids[i], err = parseJobID(text); err != nil {
+			return nil, err
+		}
+		names[i] = string(ids[i].task)
+	}
+	if jobs, err = w.readJobs(ctx, names); err != nil {
+		return nil, err
+	}
+	for i, j := range jobs {
+		if j == nil {
+			marker, err := w.readJobs(ctx, []string{names[i] + task.CancelSuffix})
+			if err != nil {
+				return nil, err
+			}
+			j = marker[0]
+		}
+		if jobs[i] = nil; j != nil && j.matches(ids[i]) {
+			jobs[i], j.jobID = j, ids[i]
+			if err := w.load(ctx, j); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return jobs, nil
+}
+
+// matches reports whether the assignment is the one for which the ID was issued.
+func (j *job) matches(id jobID) bool {
+	return j.task == id.task && (j.cancelled || j.fence == id.fence) && (j.assigned.Attempt == 0 || j.assigned.Attempt == id.attempt)
+}
+
+// load reads a job's spec and secrets. A typical job needs no read.
+func (w *Worker) load(ctx context.Context, j *job) error {
+	if j.assigned.Spec != "" {
+		j.spec, j.fault = attempts.ParseSpec([]byte(j.assigned.Spec), false, capabilities)
+	}
+	if j.assigned.Spec == "" || j.spec.Expire > 0 {
+		data, stat, err := w.s.Get(ctx, task.Path(j.task))
+		if errors.Is(err, coordinator.ErrNoNode) {
+			j.fault = errors.New("the task was deleted")
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if j.spec, j.fault = attempts.ParseSpec(data, false, capabilities); j.spec.Expire > 0 {
+			j.expires = j.spec.Expires(stat.Ctime)
+		}
+	}
+	if j.attempt == 0 { // The assignment was created by hand.
+		names, _, err := w.s.Children(ctx, task.Path(j.task))
+		if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+			return err
+		}
+		j.attempt = 1 + task.LastAttempt(names)
+	}
+	if j.fault == nil && !slices.Contains(w.registration.Handlers, j.spec.Handler) {
+		j.fault = fmt.Errorf("this worker has no handler %q", j.spec.Handler)
+	}
+	if j.fault != nil || len(j.spec.Secrets) == 0 {
+		return nil
+	}
+	owner, err := attempts.VerifyOwner(ctx, w.s, &w.sealKey, j.spec)
+	if err == nil {
+		j.secrets, err = attempts.ReadSecrets(ctx, w.s, owner, j.spec)
+	}
+	if _, refused := errors.AsType[attempts.Refusal](err); refused {
+		j.fault = err
+		return nil
+	}
+	j.mask = mask.New(slices.Collect(maps.Values(j.secrets)))
+	return err
+}

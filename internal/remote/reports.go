@@ -1,0 +1,202 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/worker/guard"
+)
+
+const (
+	exitCannotRun  = 126
+	maxErrorText   = 2 << 10
+	maxSkipNumbers = 64 // sequence numbers that are skipped to create one hook
+)
+
+var outcomes = []string{"done", "failed", "snoozed", "timed_out", "expired", "cancelled", "interrupted", "returned"}
+
+// A report holds the writes that complete one assignment.
+type report struct {
+	*job
+	record *task.Attempt // nil if the job has not started
+	status task.Status   // empty if the task runs again
+
+	hasStatus bool // the task's status exists already
+	skip      int  // the sequence numbers to skip before the hook
+}
+
+// handBack returns the reports that return unstarted jobs to the master.
+func handBack(jobs []*job) (reports []*report) {
+	for _, j := range jobs {
+		reports = append(reports, &report{job: j})
+	}
+	return reports
+}
+
+// Report records the outcomes of jobs, in as few transactions as possible. It is idempotent.
+func (w *Worker) Report(ctx context.Context, in []api.JobReport) (out api.Reported, err error) {
+	if len(in) > api.MaxBatch {
+		return out, invalidf("a request can have at most %d reports", api.MaxBatch)
+	}
+	ids := make([]string, len(in))
+	for i, r := range in {
+		if ids[i] = r.ID; !slices.Contains(outcomes, r.Outcome) {
+			return out, invalidf("invalid outcome %.40q: use one of %s", r.Outcome, strings.Join(outcomes, ", "))
+		}
+	}
+	jobs, err := w.findJobs(ctx, ids)
+	if err != nil {
+		return out, err
+	}
+	out.Stale = []string{}
+	var reports []*report
+	for i, j := range jobs {
+		if j == nil {
+			out.Stale = append(out.Stale, ids[i])
+			continue
+		}
+		r := &report{job: j}
+		if in[i].Outcome != "returned" {
+			if r, err = w.conclude(ctx, j, j.newRecord(in[i]), time.Duration(in[i].Took)); err != nil {
+				return out, err
+			}
+		}
+		reports = append(reports, r)
+	}
+	stale, err := w.commit(ctx, reports)
+	out.Stale = append(out.Stale, stale...)
+	return out, err
+}
+
+// newRecord converts a worker's report to an attempt record.
+func (j *job) newRecord(in api.JobReport) task.Attempt {
+	r := task.Attempt{Outcome: task.Outcome(in.Outcome), Result: j.mask.Bytes(in.Result), Error: j.mask.Excerpt(in.Error)}
+	switch {
+	case j.fault != nil: // A secret was removed while the job ran, so the report cannot be masked.
+		return task.Attempt{Outcome: task.OutcomeFailed, Exit: exitCannotRun, Error: "the job's report was discarded: " + j.fault.Error()}
+	case len(r.Result) > task.MaxResult:
+		r.Error = fmt.Sprintf("the result is %d bytes, over the limit of %d; store the data elsewhere and return its location", len(r.Result), task.MaxResult)
+		r.Outcome, r.Exit, r.Result = task.OutcomeFailed, 1, nil
+	case in.Outcome == "snoozed":
+		delay := max(time.Duration(in.RetryAfter), time.Millisecond)
+		r.Outcome, r.Exit, r.Again, r.Error = task.OutcomeFailed, task.ExitAgain, task.Duration(delay), fmt.Sprintf("snoozed for %v", delay)
+	case r.Outcome == task.OutcomeFailed:
+		r.Exit, r.Permanent, r.Again = 1, in.Permanent, task.Duration(in.RetryAfter)
+	}
+	stdout, stderr := j.mask.Bytes(in.Stdout), j.mask.Bytes(in.Stderr)
+	r.StdoutBytes, r.StderrBytes = int64(len(stdout)), int64(len(stderr))
+	if r.Stdout, r.Stderr = guard.Tails(stdout, stderr); len(r.Stdout)+len(r.Stderr) < len(stdout)+len(stderr) {
+		r.Warning = "only the end of the output was stored, because the task ran on a remote worker"
+	}
+	return r
+}
+
+// conclude completes an attempt record, and applies the task's retry policy.
+func (w *Worker) conclude(ctx context.Context, j *job, record task.Attempt, took time.Duration) (*report, error) {
+	charged := 0
+	if j.spec.Retries > 0 && j.attempt > 1 {
+		data, _, err := w.s.Get(ctx, task.AttemptPath(j.task, j.attempt-1))
+		if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+			return nil, err
+		}
+		charged = task.ParseAttempt(data).Charged
+	}
+	record.Worker, record.Deaths, record.Ended = w.instance, j.assigned.Lost, time.Now().UTC()
+	record.Started, record.Error = record.Ended.Add(-took), record.Error[:min(len(record.Error), maxErrorText)]
+	record, status := j.spec.Conclude(record, max(j.attempt-j.assigned.Declined, charged+1), charged, rand.Float64())
+	return &report{job: j, record: &record, status: status}, nil
+}
+
+// ops returns a report's operations. The first deletes the assignment, which fences the others.
+func (w *Worker) ops(r *report) []coordinator.Op {
+	ops := []coordinator.Op{coordinator.DeleteOp(w.path(r.job), coordinator.AnyVersion)}
+	status, number, record := r.status, 0, task.Attempt{}
+	if r.record != nil {
+		number, record = r.attempt, *r.record
+	}
+	if r.cancelled {
+		status, record.Again = cmp.Or(status, task.StatusCancelled), 0
+	}
+	if r.record != nil {
+		ops = append(ops, coordinator.CreateOp(task.AttemptPath(r.task, number), record.Encode(), coordinator.Persistent))
+	}
+	if status == "" || r.hasStatus {
+		return ops
+	}
+	ops = append(ops, coordinator.CreateOp(task.StatusPath(r.task), []byte(status), coordinator.Persistent))
+	if hook := r.spec.Hook(r.task, status, number, record); hook != nil {
+		ops = append(ops, coordinator.PassNumbers(task.TasksPath, r.skip)...)
+		ops = append(ops, coordinator.CreateOp(task.PathPrefix, hook, coordinator.Sequential))
+	}
+	return ops
+}
+
+// commit writes reports, and returns the IDs of those that are stale. After an unknown outcome, it
+// fails, and the worker repeats its request.
+func (w *Worker) commit(ctx context.Context, todo []*report) (stale []string, err error) {
+	for len(todo) > 0 {
+		var ops []coordinator.Op
+		var owners []int // the index of each operation's report
+		size := 0
+		for i, r := range todo {
+			more := w.ops(r)
+			for _, op := range more {
+				size += op.Size()
+			}
+			if i > 0 && (len(ops)+len(more) > coordinator.MaxMultiOps || size > coordinator.MaxMultiBytes) {
+				break
+			}
+			ops, owners = append(ops, more...), append(owners, slices.Repeat([]int{i}, len(more))...)
+		}
+		_, err := w.s.Commit(ctx, ops...)
+		if err == nil {
+			todo = todo[owners[len(owners)-1]+1:]
+			continue
+		}
+		refusal, refused := errors.AsType[*coordinator.MultiError](err)
+		if !refused {
+			return stale, err
+		}
+		i := owners[refusal.Index]
+		if retry, err := w.amend(ctx, todo[i], ops[refusal.Index].Path(), refusal); err != nil {
+			return stale, err
+		} else if !retry {
+			stale, todo = append(stale, todo[i].String()), slices.Delete(todo, i, i+1)
+		}
+	}
+	return stale, nil
+}
+
+// amend adjusts a report whose operation on a path was rejected. It returns false if the report is stale.
+func (w *Worker) amend(ctx context.Context, r *report, path string, cause error) (retry bool, err error) {
+	missing, exists := errors.Is(cause, coordinator.ErrNoNode), errors.Is(cause, coordinator.ErrNodeExists)
+	switch {
+	case missing && path == w.path(r.job):
+		retry, r.cancelled = !r.cancelled, true // A cancellation renames the assignment.
+		return retry, nil
+	case missing && (r.record != nil || !r.hasStatus): // The task was deleted.
+		r.record, r.hasStatus = nil, true
+	case exists && path == task.StatusPath(r.task):
+		r.hasStatus = true
+	case exists && path == task.AttemptPath(r.task, r.attempt):
+		stat, found, err := w.s.Exists(ctx, w.path(r.job))
+		if err != nil || !found || stat.Czxid != r.fence { // A copy of this report was recorded.
+			return false, err
+		}
+		r.attempt++ // The attempt's znode was created by hand.
+	case exists && r.skip < maxSkipNumbers: // A znode that was created by hand has the hook's number.
+		r.skip = max(1, 2*r.skip)
+	default:
+		return false, cause
+	}
+	return true, nil
+}

@@ -1,0 +1,63 @@
+package master
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/lease"
+	"github.com/mwqueue/mw/master/board"
+	"github.com/mwqueue/mw/task"
+)
+
+// expireLeases deletes the registrations of remote workers that stop their heartbeats. The scheduler
+// then recovers their tasks as after an expired session. expireLeases returns when the term ends.
+func expireLeases(s *coordinator.Session, term *coordinator.Term, log zerolog.Logger) {
+	updates := make(chan update)
+	f := &watcher{s: s, updates: updates}
+	f.wg.Go(func() {
+		for { // The scheduler does not need the list of leases.
+			select {
+			case <-updates:
+			case <-term.Context().Done():
+				return
+			}
+		}
+	})
+	f.watchEach(term.Context(), lease.Dir, func(*board.Board, coordinator.Children) {}, func(ctx context.Context, instance string) {
+		watchLease(ctx, s, term, log, instance)
+	})
+	f.wg.Wait()
+}
+
+// watchLease expires one lease once it has been unchanged for its TTL. The time is measured on this
+// master's clock, so a new master grants every worker a full TTL.
+func watchLease(ctx context.Context, s *coordinator.Session, term *coordinator.Term, log zerolog.Logger, instance string) {
+	var seen coordinator.Stat
+	var expired <-chan time.Time
+	for changes := s.FollowData(ctx, lease.Path(instance)); ; {
+		select {
+		case d, ok := <-changes:
+			if !ok {
+				return
+			}
+			if d.Exists && d.Stat.Mzxid != seen.Mzxid {
+				seen, expired = d.Stat, time.After(lease.Parse(d.Bytes).TTL())
+			}
+		case <-expired:
+			unchanged := coordinator.DeleteOp(lease.Path(instance), seen.Version)
+			_, err := term.Commit(ctx, unchanged, coordinator.DeleteOp(task.WorkerPath(instance), coordinator.AnyVersion))
+			if errors.Is(err, coordinator.ErrNoNode) { // The registration may have been deleted by hand.
+				_, err = term.Commit(ctx, unchanged)
+			}
+			if err != nil {
+				expired = time.After(time.Second)
+				continue
+			}
+			log.Warn().Str("worker", instance).Msg("remote worker stopped its heartbeats; its lease has expired")
+		}
+	}
+}
