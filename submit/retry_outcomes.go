@@ -69,7 +69,7 @@ func (t Task) isUnsuccessful() bool { return !t.Ended.IsZero() && t.State != str
 // an unfinished task holds the original's reusable key, or belongs to a schedule that allows no overlap.
 func (c *Client) Resubmit(ctx context.Context, original, spec task.Spec, e Elements) (*Handle, error) {
 	ctx = caller.Inheriting(ctx) // a retry keeps the owner of the original
-	exclusive, err := c.checkOverlap(ctx, spec.Schedule)
+	exclusive, err := c.checkOverlap(ctx, spec)
 	if err == nil && original.KeyFor != 0 {
 		err = c.checkKeyHolder(ctx, original.Key)
 	}
@@ -110,15 +110,17 @@ func (c *Client) Resubmit(ctx context.Context, original, spec task.Spec, e Eleme
 	return h, c.recordRun(ctx, spec.Schedule, h.id)
 }
 
-// checkOverlap reports whether a schedule forbids overlapping runs. If so, it returns an error while the
-// schedule's last task is unfinished.
-func (c *Client) checkOverlap(ctx context.Context, schedule string) (exclusive bool, err error) {
-	if schedule == "" {
+// checkOverlap reports whether the schedule of a retry forbids overlapping runs. If so, it returns an
+// error while the schedule's last task is unfinished.
+func (c *Client) checkOverlap(ctx context.Context, retry task.Spec) (exclusive bool, err error) {
+	if retry.Schedule == "" {
 		return false, nil
 	}
-	s, err := c.Schedule(ctx, schedule)
-	switch {
+	s, err := c.Schedule(ctx, retry.Schedule)
+	switch who := caller.From(ctx); {
 	case errors.Is(err, ErrNoSchedule):
+		return false, nil
+	case err == nil && who.Verified && s.Owner() != retry.Owner && s.Owner() != who.Name: // the name has passed to another owner
 		return false, nil
 	case err == nil && s.Overlap != "" && s.Last.ID != "" && s.Last.Ended.IsZero():
 		err = conflictError(fmt.Sprintf("%s has not ended, and the schedule %s allows no overlap", s.Last.ID, s.Name))

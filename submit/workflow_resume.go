@@ -62,7 +62,7 @@ func (c *Client) rerunWorkflow(ctx context.Context, id task.ID, r *rerun) (*Hand
 			return nil, err
 		}
 	}
-	exclusive, err := c.checkOverlap(ctx, spec.Schedule)
+	exclusive, err := c.checkOverlap(ctx, spec)
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/internal/retries"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -25,8 +26,17 @@ type Rerun struct {
 // Any other task is retried together with the dependents that were skipped because of it. An array
 // runs only its unsuccessful elements. The changes do not apply to skipped tasks.
 //
+// The new tasks keep their owners. A verified caller resumes only the dependents that have the task's
+// owner, because the API has checked the caller's permission only for that owner.
+//
 // The error wraps [submit.ErrSucceeded] if there is nothing to run.
 func (d Direct) Resume(ctx context.Context, id task.ID, changes retries.Changes) ([]Rerun, error) {
+	reruns, err := d.resume(caller.Inheriting(ctx), id, changes)
+	_ = d.auditTasks(ctx, nil, "resume", "", views(reruns, func(r Rerun) task.ID { return r.Of })...)
+	return reruns, err
+}
+
+func (d Direct) resume(ctx context.Context, id task.ID, changes retries.Changes) ([]Rerun, error) {
 	if err := changes.Validate(); err != nil {
 		return nil, InvalidError(err.Error())
 	}
@@ -83,6 +93,9 @@ func (d Direct) unsuccessful(ctx context.Context, t submit.Task) (ids []task.ID,
 		}
 		if task.CompareIDs(other.ID, first) < 0 {
 			break
+		}
+		if other.Spec.Owner != t.Spec.Owner && caller.From(ctx).Verified {
+			continue
 		}
 		if link := retries.LinkOf(other.ID, other.Spec); link.IsRetry() || other.State == string(task.StatusSkipped) {
 			spec := task.Spec{After: other.Spec.After, RetryOf: link.Of, RetryRoot: link.Root, StepOf: other.Spec.StepOf}
