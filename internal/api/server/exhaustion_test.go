@@ -18,3 +18,20 @@ func TestRepeatedIDsAreReadOnce(t *testing.T) {
 		t.Errorf("the wait reported %d outcomes, want one for each position: %s", n, r.text)
 	}
 }
+
+func TestOneOwnerCannotLockOutOthers(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	if !f.server.bodies.tryAcquire("alice", bodyBudget) { // like ten waits for 10,000 tasks each
+		t.Fatal("one owner cannot use the whole budget for bodies")
+	}
+	f.expect(503, "overloaded", "alice", "POST /v1/tasks", `{"handler":"echo"}`)
+	f.submit("bob", `{"handler":"echo"}`)
+
+	_, f.url, _ = f.serve(Config{MaxRequests: 8})
+	for range 6 {
+		defer f.open("viewer", "GET /v1/events", "").Body.Close()
+	}
+	f.expect(503, "overloaded", "viewer", "GET /v1/whoami", "")
+	f.expect(200, "admin", "admin", "GET /v1/whoami", "")
+}

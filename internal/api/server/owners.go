@@ -123,7 +123,7 @@ func (c *call) ownTasks(ctx context.Context, ids []task.ID, refuse func(task.ID,
 		return ids, nil
 	}
 	for batch := range slices.Chunk(ids, ownerBatch) {
-		tasks, err := c.queue.Specs(ctx, batch)
+		tasks, err := c.queue.Specs(ctx, uniqueIDs(batch))
 		if err != nil {
 			return nil, err
 		}

@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	// bodyBudget limits the estimated memory of all request bodies that are being processed.
+	// bodyBudget limits the estimated memory of one owner's request bodies that are being processed.
+	// All owners together can use a third more.
 	bodyBudget = 384 << 20
 
 	// bodyTimeout is how long a client may pause while it sends a body.
@@ -92,7 +93,7 @@ func (c *call) reserve(n int64) error {
 	switch {
 	case c.reserved+n > bodyBudget:
 		return fmt.Errorf("%w: the body has too many values; split the request", coordinator.ErrTooLarge)
-	case !c.bodies.TryAcquire(n):
+	case !c.bodies.tryAcquire(c.caller.Owner, n):
 		return api.ErrOverloaded
 	}
 	c.reserved += n

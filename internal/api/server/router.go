@@ -103,9 +103,14 @@ func register[In any](s *Server, op api.Operation, serve func(context.Context, *
 		ctx, cancel := context.WithCancelCause(r.Context())
 		defer cancel(nil)
 		c := &call{Server: s, w: w, r: r}
-		defer func() { s.bodies.Release(c.reserved) }()
 		grant, err := s.authenticate(ctx, r)
+		if err == nil && !s.requests.tryAcquire(grant.Owner, 1) {
+			w.Header().Set("Connection", "close")
+			err = api.ErrOverloaded
+		}
 		if err == nil {
+			defer s.requests.release(grant.Owner, 1)
+			defer func() { s.bodies.release(grant.Owner, c.reserved) }()
 			defer grant.OnRevoke(cancel)()
 			c.caller = grant.Token
 			ctx := caller.With(ctx, caller.Identity{Name: grant.Owner, Verified: true})

@@ -30,7 +30,6 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/rs/zerolog"
-	"golang.org/x/sync/semaphore"
 )
 
 // Config configures a [Server]. The zero value of an optional field selects its default.
@@ -45,7 +44,8 @@ type Config struct {
 	TLS *tls.Config
 
 	// MaxRequests limits concurrent requests, including streams and waits. Further requests get
-	// status 503. Connections are limited to slightly more than that number. Default: 20,000.
+	// status 503. One owner can use three quarters of the limit. Connections are limited to slightly
+	// more than MaxRequests. Default: 20,000.
 	MaxRequests int
 
 	// WorkerHTTP fetches output from workers; see [submit.Config].HTTP. Only tests set it.
@@ -66,8 +66,9 @@ type Server struct {
 	mux        *http.ServeMux
 	operations []api.Operation // the source of the OpenAPI document and of the test of the roles
 
-	bodies      *semaphore.Weighted // see bodyBudget
-	active      atomic.Int64        // requests in progress
+	bodies      *quota       // see bodyBudget
+	requests    *quota       // authenticated requests in progress
+	active      atomic.Int64 // requests in progress
 	connections atomic.Int64
 }
 
@@ -83,10 +84,11 @@ func New(cfg Config) (*Server, error) {
 		cfg:      cfg,
 		queue:    ops.Direct{Client: client, Coordinator: cfg.Coordinator},
 		sessions: sessions,
-		tokens:   auth.Store{Sessions: sessions},
+		tokens:   auth.Store{Sessions: sessions, Log: cfg.Log},
 		verifier: auth.NewVerifier(sessions),
 		mux:      http.NewServeMux(),
-		bodies:   semaphore.NewWeighted(bodyBudget),
+		bodies:   newQuota(bodyBudget+bodyBudget/3, bodyBudget),
+		requests: newQuota(int64(cfg.MaxRequests), int64(cfg.MaxRequests-cfg.MaxRequests/4)),
 	}
 	s.mux.HandleFunc("/", s.notFound)
 	s.mux.HandleFunc("GET "+api.OpenAPIPath, s.serveOpenAPI())
