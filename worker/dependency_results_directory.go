@@ -89,7 +89,7 @@ func (w *Worker) prepareAfterDir(ctx context.Context, a *attempt) error {
 	err := reader.write(ctx, a.spec.After)
 	if dir := a.stepsDir(); err == nil && dir != "" {
 		if err = output.RemoveTree(dir); err == nil {
-			err = reader.linkSteps(ctx, dir, a.spec.After, w.dir.runAs)
+			err = reader.linkSteps(ctx, dir, a.spec.After, a.runAs())
 		}
 	}
 	if err == nil && a.unit != nil {

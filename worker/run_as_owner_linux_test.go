@@ -79,6 +79,12 @@ func TestCommandsRunAsTheirVerifiedOwners(t *testing.T) {
 
 	finished := start(strict, sealed("ann", "echo private; echo private >file"))
 	p.attempt(finished, 1)
+	first := start(strict, key.Seal(task.Spec{Owner: "ann", Name: "first", Shell: "echo result >$MW_RESULT"}, nil))
+	p.attempt(first, 1)
+	step := key.Seal(task.Spec{Owner: "ann", Shell: "cat $MW_STEPS/first", StepOf: finished, After: []task.After{{Task: first}}}, nil)
+	if a, _ := p.attempt(start(strict, step), 1); string(a.Stdout) != "result\n" {
+		t.Errorf("ann's step read %q from $MW_STEPS: %s%s", a.Stdout, a.Stderr, a.Error)
+	}
 	running := start(strict, sealed("ann", "echo private >live; echo $$ >pid.new; mv pid.new pid; exec sleep 600"))
 	var pid []string
 	for deadline := testContext(t); len(pid) == 0 && deadline.Err() == nil; {
