@@ -32,6 +32,12 @@ type Attempt struct {
 	Result      Tail `json:"result,omitempty"`
 	ResultBytes int  `json:"result_bytes,omitempty"`
 
+	// CPUMillis is the user and system time of the command and its descendants, in milliseconds.
+	// PeakMemory is their peak resident memory, in bytes. It is 0 if the attempt was not measured,
+	// for example because it ran a Go handler.
+	CPUMillis  int64 `json:"cpu_ms,omitempty"`
+	PeakMemory int64 `json:"peak_memory,omitempty"`
+
 	// Warning describes a problem that did not change the outcome, such as background processes
 	// that the worker killed when the command exited.
 	Warning string `json:"warning,omitempty"`
@@ -129,6 +135,10 @@ func (a *Attempt) scan(name, value []byte) bool {
 		return scanNumber(value, &a.StdoutBytes)
 	case "stderr_bytes":
 		return scanNumber(value, &a.StderrBytes)
+	case "cpu_ms":
+		return scanNumber(value, &a.CPUMillis)
+	case "peak_memory":
+		return scanNumber(value, &a.PeakMemory)
 	case "stdout":
 		return a.Stdout.UnmarshalJSON(value) == nil
 	case "stderr":
@@ -159,6 +169,8 @@ func (a Attempt) Encode() []byte {
 	o.number("stderr_bytes", a.StderrBytes)
 	o.tail("result", a.Result)
 	o.number("result_bytes", int64(a.ResultBytes))
+	o.number("cpu_ms", a.CPUMillis)
+	o.number("peak_memory", a.PeakMemory)
 	o.text("warning", a.Warning)
 	o.text("skipped_for", string(a.SkippedFor))
 	if a.Again != 0 {

@@ -47,6 +47,7 @@ func environ(base []string, a *attempt, dir string, deadline time.Time) []string
 			env = append(env, entry)
 		}
 	}
+	env = appendThreadVariables(env, &a.spec)
 	env = appendVariables(appendVariables(env, a.spec.Env), a.secrets)
 	if a.trace != nil {
 		env = append(env, "TRACEPARENT="+a.trace.Traceparent())

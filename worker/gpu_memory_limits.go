@@ -78,6 +78,7 @@ func execErrorAsKill(end guard.End) guard.End {
 // recordOutOfMemory extends the error message of a failed attempt with the memory limit that it
 // exceeded.
 func recordOutOfMemory(r *task.Attempt, bytes int64) {
+	r.PeakMemory = max(r.PeakMemory, bytes) // The kill may have prevented the measurement.
 	if r.Outcome == task.OutcomeFailed {
 		r.Error = strings.TrimSuffix("used more than its --mem "+task.SizeText(bytes)+"; "+r.Error, "; ")
 	}

@@ -135,6 +135,7 @@ func (w *Worker) runElement(next turns.Element, u *attempt, values *turns.Values
 	}
 	end := turns.End{Letter: array.After(r, status), Again: r.Again, CannotStart: a.unstartable, Element: output.Element{
 		Position: a.element, Number: a.number, Started: r.Started, Took: r.Ended.Sub(r.Started),
+		CPUMillis: r.CPUMillis, PeakMemory: r.PeakMemory,
 	}}
 	if status != task.StatusDone || r.StdoutBytes+r.StderrBytes+int64(r.Files) > 0 || len(r.Result)+len(r.Error)+len(r.Warning) > 0 {
 		end.Record = &r

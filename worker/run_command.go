@@ -225,6 +225,7 @@ func commandRecord(e guard.End, cause error, charged bool) task.Attempt {
 		Stdout: e.Stdout.Tail, StdoutBytes: e.Stdout.Bytes,
 		Stderr: e.Stderr.Tail, StderrBytes: e.Stderr.Bytes,
 		Exit: e.Code, Error: outputError(e),
+		CPUMillis: e.Usage.CPU.Milliseconds(), PeakMemory: e.Usage.Memory,
 	}
 	if e.Signal != 0 {
 		r.Exit = exitSignal + int(e.Signal)

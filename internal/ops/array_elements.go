@@ -241,6 +241,11 @@ type ElementResult struct {
 	Worker  string          `json:"worker,omitempty"`
 	Result  task.Tail       `json:"result,omitempty"`
 
+	// CPUMillis and PeakMemory are as in [task.Attempt]. Needs holds the element's request.
+	CPUMillis  int64        `json:"cpu_ms,omitempty"`
+	PeakMemory int64        `json:"peak_memory,omitempty"`
+	Needs      task.Amounts `json:"needs,omitempty"`
+
 	// ResultMissing is true if the element may have a result that is not available.
 	ResultMissing bool `json:"result_missing,omitempty"`
 }
@@ -267,6 +272,7 @@ func (d Direct) ElementResults(ctx context.Context, s Selection, read func(Eleme
 		}
 		if a := row.Record; a != nil {
 			r.Exit, r.Worker = exitCode(*a), a.Worker
+			r.CPUMillis, r.PeakMemory, r.Needs = a.CPUMillis, a.PeakMemory, s.array.Spec.Needs
 			r.Seconds = new(math.Round(a.Ended.Sub(a.Started).Seconds()*1000) / 1000)
 		}
 		return read(r)

@@ -103,6 +103,7 @@ func reapAll(reaped func(pid int, status syscall.WaitStatus)) {
 		if err != nil {
 			return
 		}
-		reaped(dead.pid, dead.reap())
+		status, _ := dead.reap()
+		reaped(dead.pid, status)
 	}
 }

@@ -5,6 +5,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"syscall"
+	"time"
+
+	"github.com/mwqueue/mw/internal/procusage"
 )
 
 // Request describes a command to run.
@@ -66,6 +69,9 @@ type End struct {
 	// Leftovers is the number of background processes that were killed when the command exited. It
 	// does not include their children.
 	Leftovers int
+
+	// Usage is zero if the command was not measured.
+	Usage procusage.Usage
 
 	// These fields apply to foreground commands. Warned is true if the command received SIGTERM
 	// because its lease was about to expire. Unkillable is true if some of its processes run as
@@ -172,6 +178,10 @@ const (
 // reject an additional field.
 const leftoversShift = 16
 
+// usageEnv names the environment variable with which an owner asks for End.Usage. Older workers would
+// reject the additional fields, and older guards ignore the variable.
+const usageEnv = "MW_GUARD_USAGE"
+
 func (e *End) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, e.id)
 	b = binary.AppendUvarint(b, bit(e.Revoked, whyRevoked)|bit(e.Warned, whyWarned)|bit(e.Unkillable, whyUnkillable)|uint64(e.Leftovers)<<leftoversShift)
@@ -183,6 +193,9 @@ func (e *End) append(b []byte) []byte {
 		b = binary.AppendVarint(b, o.Bytes)
 		b = appendText(b, string(o.Tail))
 		b = appendText(b, o.Fault)
+	}
+	if e.Usage != (procusage.Usage{}) {
+		b = binary.AppendVarint(binary.AppendVarint(b, int64(e.Usage.CPU)), e.Usage.Memory)
 	}
 	return b
 }
@@ -198,6 +211,9 @@ func (e *End) decode(b []byte) error {
 		o.Bytes = p.int()
 		o.Tail = []byte(p.text())
 		o.Fault = p.text()
+	}
+	if len(p.b) > 0 {
+		e.Usage = procusage.Usage{CPU: time.Duration(p.int()), Memory: p.int()}
 	}
 	return p.end()
 }

@@ -112,12 +112,11 @@ func nextExit() (exit, error) {
 	}
 }
 
-// reap reaps the zombie and returns its exit status.
-func (e exit) reap() syscall.WaitStatus {
-	var status syscall.WaitStatus
+// reap reaps the zombie and returns its exit status and resource usage.
+func (e exit) reap() (status syscall.WaitStatus, used syscall.Rusage) {
 	for {
-		if _, err := syscall.Wait4(e.pid, &status, 0, nil); err != syscall.EINTR {
-			return status
+		if _, err := syscall.Wait4(e.pid, &status, 0, &used); err != syscall.EINTR {
+			return status, used
 		}
 	}
 }

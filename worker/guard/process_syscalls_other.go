@@ -43,12 +43,13 @@ func foregroundAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{} }
 type exit struct {
 	pid    int
 	status syscall.WaitStatus
+	used   syscall.Rusage
 }
 
 func nextExit() (exit, error) {
 	for {
 		var e exit
-		pid, err := syscall.Wait4(-1, &e.status, 0, nil)
+		pid, err := syscall.Wait4(-1, &e.status, 0, &e.used)
 		if err == syscall.EINTR {
 			continue
 		}
@@ -57,7 +58,7 @@ func nextExit() (exit, error) {
 	}
 }
 
-func (e exit) reap() syscall.WaitStatus { return e.status }
+func (e exit) reap() (syscall.WaitStatus, syscall.Rusage) { return e.status, e.used }
 
 type orphanList struct{}
 

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"github.com/mwqueue/mw/internal/procusage"
 )
 
 // reapLoop reaps children as they exit. It returns when the guard is closing and has no children
@@ -46,11 +48,14 @@ func (g *guard) reap(dead exit) {
 		// Kill the group before reaping: the zombie keeps the group ID from being reused.
 		_ = syscall.Kill(-dead.pid, syscall.SIGKILL)
 	}
-	status := dead.reap()
+	status, used := dead.reap()
 	unmonitored := false
 	if c != nil {
 		delete(g.pids, dead.pid)
 		c.setEnd(status)
+		if g.reportsUsage {
+			c.end.Usage = procusage.FromRusage(&used)
+		}
 		unmonitored, c.monitored = !c.monitored, true
 	}
 	g.mu.Unlock()

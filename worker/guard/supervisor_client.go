@@ -16,6 +16,7 @@ import (
 
 	"github.com/mwqueue/mw/boottime"
 	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/procusage"
 )
 
 // minLifetime is the minimum interval between two starts of a guard process.
@@ -223,6 +224,7 @@ func helperCommand(argv []string) *exec.Cmd {
 // pipe, which the guard holds open until it exits.
 func (l *Launcher) connectLocked(cmd *exec.Cmd, requests, events *os.File) {
 	cmd.Stdin, cmd.Stdout = requests, events
+	cmd.Env = append(cmd.Env, usageEnv+"=1")
 	if l.held != nil {
 		cmd.ExtraFiles = append(cmd.ExtraFiles, l.held)
 	}
@@ -294,6 +296,8 @@ type Command struct {
 // process group, and SIGKILL after the grace period. The cause result is the context's cause in
 // that case, and nil if the command exited by itself.
 func (c *Command) Wait(ctx context.Context, grace time.Duration) (e End, cause error) {
+	sampler := procusage.Start(c.processID)
+	defer func() { e.Usage = e.Usage.Max(sampler.Stop()) }()
 	select {
 	case e := <-c.ended:
 		return e, nil
@@ -323,6 +327,13 @@ func (c *Command) Wait(ctx context.Context, grace time.Duration) (e End, cause e
 		}
 		timeout.Reset(time.Second)
 	}
+}
+
+// processID returns the command's PID, or 0 if the guard has not reported it.
+func (c *Command) processID() int {
+	c.link.mu.Lock()
+	defer c.link.mu.Unlock()
+	return c.pid
 }
 
 // signal signals the command's process group, if the command has not ended.

@@ -60,6 +60,8 @@ type guard struct {
 	events outbox
 	quota  quota
 
+	reportsUsage bool // see usageEnv
+
 	// The forked channel wakes an idle reapLoop, and the begun channel wakes an idle monitorLoop.
 	forked, begun chan struct{}
 
@@ -134,6 +136,7 @@ func newGuard(out io.Writer) (*guard, error) {
 		null: null, alarm: alarm, toStart: toStart, forked: make(chan struct{}, 1), begun: make(chan struct{}, 1),
 		children: make(map[uint64]*child), pids: make(map[int]*child), orphanList: newOrphanList(), orphans: make(map[int]orphan),
 	}
+	g.reportsUsage = os.Getenv(usageEnv) != ""
 	g.forkDone.L = &g.mu
 	return g, g.events.init(out)
 }

@@ -122,7 +122,7 @@ func readChunk(log *os.File, at int64, payload []byte, first int, elements []log
 
 // record reads the element's complete attempt record.
 func (e logEntry) record() (task.Attempt, error) {
-	plain := task.Attempt{Outcome: task.OutcomeDone, Started: e.Started, Ended: e.Started.Add(e.Took)}
+	plain := task.Attempt{Outcome: task.OutcomeDone}
 	if e.size > 3 {
 		data := make([]byte, e.size)
 		if _, err := e.log.ReadAt(data, e.at); err != nil {
@@ -131,6 +131,9 @@ func (e logEntry) record() (task.Attempt, error) {
 		r := chunkReader{data}
 		plain = task.ParseAttempt(r.bytes())
 		plain.Stdout, plain.Stderr = r.bytes(), r.bytes()
+	}
+	if plain.Started.IsZero() {
+		plain.Started, plain.Ended = e.Started, e.Started.Add(e.Took)
 	}
 	plain.Worker = e.instance
 	return plain, nil

@@ -52,6 +52,8 @@ type Element struct {
 	Started  time.Time
 	Took     time.Duration
 
+	CPUMillis, PeakMemory int64 // see [task.Attempt]; used only if Record is nil
+
 	// Record is nil if the element succeeded without any output. If Record.Stdout or Record.Stderr
 	// holds only part of a stream, the full stream is in a file.
 	Record *task.Attempt
@@ -131,7 +133,7 @@ func appendChunk(b []byte, instance string, elements []Element) []byte {
 		b = binary.AppendVarint(b, e.Started.UnixMicro())
 		b = binary.AppendVarint(b, e.Took.Microseconds())
 		if e.Record == nil {
-			b = append(b, 0, 0, 0)
+			b = append(appendBytes(b, e.usageRecord()), 0, 0)
 			continue
 		}
 		r := *e.Record
@@ -146,6 +148,14 @@ func appendChunk(b []byte, instance string, elements []Element) []byte {
 	binary.BigEndian.PutUint32(header[8:], uint32(last))
 	binary.BigEndian.PutUint32(header[12:], crc32.ChecksumIEEE(header[chunkHeader:]))
 	return b
+}
+
+// usageRecord encodes the usage of an element without a Record. It is nil if nothing was measured.
+func (e Element) usageRecord() []byte {
+	if e.PeakMemory == 0 {
+		return nil
+	}
+	return task.Attempt{Outcome: task.OutcomeDone, CPUMillis: e.CPUMillis, PeakMemory: e.PeakMemory}.Encode()
 }
 
 func appendBytes(b, data []byte) []byte {

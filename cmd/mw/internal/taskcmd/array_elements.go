@@ -124,7 +124,7 @@ func (e elementSelection) status(c *cli.Context) error {
 	}
 	return cmdline.Listing[ops.Element]{
 		Rows:   l.Elements,
-		Header: []string{"ID", "STATE", "EXIT", "WORKER", "TOOK", "PROGRESS", "VALUE"},
+		Header: []string{"ID", "STATE", "EXIT", "WORKER", "TOOK", "CPU", "MEMORY", "PROGRESS", "VALUE"},
 		Cells: func(r ops.Element) []string {
 			after := ""
 			if r.Record != nil && !r.Record.Ended.IsZero() {
@@ -137,9 +137,10 @@ func (e elementSelection) status(c *cli.Context) error {
 					progress = r.Progress.String()
 				}
 			}
-			return []string{r.ID, r.State, view.ExitText(r.Exit), r.Worker, after, progress, console.Abbreviate(r.Value, 400)}
+			cpu, memory := view.UsageCells(r.Record)
+			return []string{r.ID, r.State, view.ExitText(r.Exit), r.Worker, after, cpu, memory, progress, console.Abbreviate(r.Value, 400)}
 		},
-		Optional: []string{"PROGRESS", "VALUE"},
+		Optional: []string{"CPU", "MEMORY", "PROGRESS", "VALUE"},
 		ID:       func(r ops.Element) string { return r.ID },
 		JSON:     func(r ops.Element) any { return r },
 		Truncate: true,

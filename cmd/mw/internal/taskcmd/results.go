@@ -52,6 +52,7 @@ Examples:
    mw results 42.failed`,
 		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "print elements as `FORMAT`: table, csv, tsv, json, jsonl or id", DefaultText: "table"},
+			&cli.BoolFlag{Name: "usage", Usage: "also show CPU time and peak memory, beside the requested CPUs and memory"},
 			withRetriesFlag(),
 		}, sel.flags(), cmdline.ServiceFlags()),
 		Action: func(c *cli.Context) error {
@@ -102,6 +103,18 @@ func showResults(c *cli.Context, client ops.Queue, id task.ID, format string) er
 	if err == nil {
 		_, err = c.App.Writer.Write(result)
 	}
+	if err == nil && c.Bool("usage") {
+		err = noteUsage(c.Context, client, id)
+	}
+	return err
+}
+
+// noteUsage prints the resource usage of a task's last attempt to stderr.
+func noteUsage(ctx context.Context, client ops.Queue, id task.ID) error {
+	t, err := client.Describe(ctx, id, ops.Lookups{})
+	if err == nil {
+		console.Notef("%s: %s", id, cmp.Or(view.UsageText(t.Last, t.Spec.Needs), "the resource usage was not measured"))
+	}
 	return err
 }
 
@@ -121,11 +134,11 @@ func (e elementSelection) results(c *cli.Context, format string) error {
 	var err error
 	switch format {
 	case "csv":
-		err = writeCells(csv.NewWriter(c.App.Writer), cellsOf(r.all(c.Context)))
+		err = writeCells(csv.NewWriter(c.App.Writer), cellsOf(r.all(c.Context), c.Bool("usage")))
 	case "tsv":
 		w := csv.NewWriter(c.App.Writer)
 		w.Comma = '\t'
-		err = writeCells(w, cellsOf(r.all(c.Context)))
+		err = writeCells(w, cellsOf(r.all(c.Context), c.Bool("usage")))
 	case "table":
 		err = r.table(c)
 	default:
@@ -192,9 +205,12 @@ func (r *rowReader) all(ctx context.Context) iter.Seq2[ops.ElementResult, error]
 
 // resultCells returns the column names and cells of a row. If a column of the array's input values
 // has the same name as a built-in column, the built-in column gets the prefix "mw_".
-func resultCells(r ops.ElementResult) (names, cells []string, err error) {
+func resultCells(r ops.ElementResult, usage bool) (names, cells []string, err error) {
 	names, cells, err = array.Columns(r.Value)
 	own := []string{"element", "state", "exit", "seconds", "worker", "result"}
+	if usage {
+		own = append(own, usageColumns...)
+	}
 	for i, name := range own {
 		if slices.Contains(names, name) {
 			own[i] = "mw_" + name
@@ -206,18 +222,36 @@ func resultCells(r ops.ElementResult) (names, cells []string, err error) {
 	}
 	names = slices.Concat(own[:1], names, own[1:])
 	cells = slices.Concat([]string{strconv.Itoa(r.Element)}, cells, []string{r.State, view.ExitText(r.Exit), seconds, r.Worker, strings.TrimRight(string(r.Result), "\r\n")})
+	if usage {
+		cells = append(cells, usageCells(r)...)
+	}
 	return names, cells, err
+}
+
+// usageColumns names the cells that usageCells returns. Memory is in bytes.
+var usageColumns = []string{"cpu_seconds", "cpus", "peak_memory", "mem"}
+
+func usageCells(r ops.ElementResult) []string {
+	cells := make([]string, len(usageColumns))
+	if r.PeakMemory > 0 {
+		cells[0], cells[1] = strconv.FormatFloat(float64(r.CPUMillis)/1000, 'f', 3, 64), strconv.Itoa(task.Demand{Needs: r.Needs}.Slots())
+		cells[2] = strconv.FormatInt(r.PeakMemory, 10)
+	}
+	if n := r.Needs[task.Memory]; n > 0 {
+		cells[3] = strconv.FormatInt(n, 10)
+	}
+	return cells
 }
 
 // cellsOf yields the header, followed by the cells of each row. It fails if a row has different
 // columns than the first.
-func cellsOf(rows iter.Seq2[ops.ElementResult, error]) iter.Seq2[[]string, error] {
+func cellsOf(rows iter.Seq2[ops.ElementResult, error], usage bool) iter.Seq2[[]string, error] {
 	return func(yield func([]string, error) bool) {
 		var columns []string
 		for r, err := range rows {
 			var names, cells []string
 			if err == nil {
-				names, cells, err = resultCells(r)
+				names, cells, err = resultCells(r, usage)
 			}
 			switch {
 			case err != nil:
@@ -270,7 +304,7 @@ func (r *rowReader) table(c *cli.Context) error {
 	all := ops.Count(r.Ranges)
 	r.Selection = r.Head(maxTableRows)
 	l := cmdline.Listing[[]string]{Cells: func(cells []string) []string { return cells }, Truncate: true}
-	for cells, err := range cellsOf(r.all(c.Context)) {
+	for cells, err := range cellsOf(r.all(c.Context), c.Bool("usage")) {
 		switch {
 		case err != nil:
 			return err
@@ -279,6 +313,9 @@ func (r *rowReader) table(c *cli.Context) error {
 				l.Header = append(l.Header, strings.ToUpper(name))
 			}
 			n := len(l.Header)
+			if c.Bool("usage") {
+				n -= len(usageColumns)
+			}
 			l.Optional = []string{l.Header[n-2], l.Header[n-3], l.Header[n-4], l.Header[n-1]} // worker, seconds, exit, result
 		default:
 			for i := range cells {

@@ -31,9 +31,9 @@ func StatusCommand() *cli.Command {
 The exit code is 0 even if there are warnings; "mw doctor" runs health checks.
 
 With an ID, shows the task's command and state, and the reason if it is blocked.
-For each attempt, it shows the worker, duration and outcome. The last attempt
-may still be running or waiting for a free slot. ID is 42, task-0000000042 or
-key=K.
+For each attempt, it shows the worker, duration, outcome, CPU time and peak
+memory. The last attempt may still be running or waiting for a free slot. ID is
+42, task-0000000042 or key=K.
 
 For a workflow, it lists the steps with their states and durations. ID/STEP, as
 in 42/load, names one step. Other commands accept this form too.
@@ -258,6 +258,7 @@ func printStatus(w io.Writer, t ops.Details, env bool) error {
 	field("hook of", string(t.Spec.HookOf))
 	for _, a := range t.Runs {
 		field("attempt "+strconv.Itoa(a.Number), attemptText(a.Attempt))
+		field("  usage", view.UsageText(a.Attempt, t.Spec.Needs))
 	}
 	if n := len(t.Runs); n > 0 {
 		last := t.Runs[n-1]
