@@ -13,7 +13,7 @@ import (
 
 const (
 	maxWait       = 50 * time.Second // below the default timeout of common proxies
-	maxFetchBytes = 8 << 20          // the payloads in one response
+	maxFetchBytes = 8 << 20          // the payloads, variables and secrets in one response
 
 	// surplusWait is how long a busy worker keeps assignments that it has no room for.
 	surplusWait = time.Second
@@ -150,7 +150,7 @@ func (w *Worker) deliver(ctx context.Context, fresh []*job, held, limit int, out
 			}
 			isolated = j.assigned.Suspect()
 		}
-		size += len(j.spec.Payload)
+		size += j.size()
 		out.Jobs = append(out.Jobs, w.describe(j, now))
 	}
 	_, err = w.commit(ctx, finished)

@@ -51,7 +51,21 @@ type job struct {
 	fault   error     // why the task cannot run
 	expires time.Time // in server time; zero if the task does not expire
 	secrets map[string]string
-	mask    *mask.Masker
+}
+
+// newMask returns a masker for the job's secrets. The job does not keep it, because a masker can take
+// a hundred times the memory of its secrets, and one request can load thousands of jobs.
+func (j *job) newMask() *mask.Masker { return mask.New(slices.Collect(maps.Values(j.secrets))) }
+
+// size returns the approximate bytes that the job adds to a response.
+func (j *job) size() int {
+	n := len(j.spec.Payload)
+	for _, variables := range []map[string]string{j.spec.Env, j.secrets} {
+		for name, value := range variables {
+			n += len(name) + len(value)
+		}
+	}
+	return n
 }
 
 func (w *Worker) path(j *job) string {
@@ -105,7 +119,7 @@ func (w *Worker) listJobs(ctx context.Context) ([]*job, error) {
 	return jobs, nil
 }
 
-// findJobs loads the jobs with the given IDs. It returns nil in place of each stale job.
+// findJobs loads the jobs with the given IDs. It returns nil in place of each stale or repeated job.
 func (w *Worker) findJobs(ctx context.Context, texts []string) (jobs []*job, err error) {
 	ids, names := make([]jobID, len(texts)), make([]string, len(texts))
 	for i, text := range texts {
@@ -117,6 +131,7 @@ func (w *Worker) findJobs(ctx context.Context, texts []string) (jobs []*job, err
 	if jobs, err = w.readJobs(ctx, names); err != nil {
 		return nil, err
 	}
+	found := make(map[task.ID]bool)
 	for i, j := range jobs {
 		if j == nil {
 			marker, err := w.readJobs(ctx, []string{names[i] + task.CancelSuffix})
@@ -125,8 +140,8 @@ func (w *Worker) findJobs(ctx context.Context, texts []string) (jobs []*job, err
 			}
 			j = marker[0]
 		}
-		if jobs[i] = nil; j != nil && j.matches(ids[i]) {
-			jobs[i], j.jobID = j, ids[i]
+		if jobs[i] = nil; j != nil && j.matches(ids[i]) && !found[j.task] {
+			jobs[i], j.jobID, found[j.task] = j, ids[i], true
 			if err := w.load(ctx, j); err != nil {
 				return nil, err
 			}
@@ -179,6 +194,5 @@ func (w *Worker) load(ctx context.Context, j *job) error {
 		j.fault = err
 		return nil
 	}
-	j.mask = mask.New(slices.Collect(maps.Values(j.secrets)))
 	return err
 }

@@ -185,7 +185,7 @@ func (w *Worker) encodeProgress(ctx context.Context, in []api.JobProgress) (json
 	var all []task.Progress
 	for i, j := range jobs {
 		if j != nil && j.fault == nil {
-			p := task.NewProgress(in[i].Part, j.mask.Excerpt(in[i].Text))
+			p := task.NewProgress(in[i].Part, j.newMask().Excerpt(in[i].Text))
 			p.Task, p.Attempt, p.At = j.task, j.attempt, time.Now().UTC()
 			all = append(all, p)
 		}

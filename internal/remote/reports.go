@@ -79,7 +79,8 @@ func (w *Worker) Report(ctx context.Context, in []api.JobReport) (out api.Report
 
 // newRecord converts a worker's report to an attempt record.
 func (j *job) newRecord(in api.JobReport) task.Attempt {
-	r := task.Attempt{Outcome: task.Outcome(in.Outcome), Result: j.mask.Bytes(in.Result), Error: j.mask.Excerpt(in.Error)}
+	mask := j.newMask()
+	r := task.Attempt{Outcome: task.Outcome(in.Outcome), Result: mask.Bytes(in.Result), Error: mask.Excerpt(in.Error)}
 	switch {
 	case j.fault != nil: // A secret was removed while the job ran, so the report cannot be masked.
 		return task.Attempt{Outcome: task.OutcomeFailed, Exit: exitCannotRun, Error: "the job's report was discarded: " + j.fault.Error()}
@@ -92,7 +93,7 @@ func (j *job) newRecord(in api.JobReport) task.Attempt {
 	case r.Outcome == task.OutcomeFailed:
 		r.Exit, r.Permanent, r.Again = 1, in.Permanent, task.Duration(in.RetryAfter)
 	}
-	stdout, stderr := j.mask.Bytes(in.Stdout), j.mask.Bytes(in.Stderr)
+	stdout, stderr := mask.Bytes(in.Stdout), mask.Bytes(in.Stderr)
 	r.StdoutBytes, r.StderrBytes = int64(len(stdout)), int64(len(stderr))
 	if r.Stdout, r.Stderr = guard.Tails(stdout, stderr); len(r.Stdout)+len(r.Stderr) < len(stdout)+len(stderr) {
 		r.Warning = "only the end of the output was stored, because the task ran on a remote worker"

@@ -35,3 +35,13 @@ func TestOneOwnerCannotLockOutOthers(t *testing.T) {
 	f.expect(503, "overloaded", "viewer", "GET /v1/whoami", "")
 	f.expect(200, "admin", "admin", "GET /v1/whoami", "")
 }
+
+func TestRepeatedReportIsStale(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	w := f.register(`{"name":"r","handlers":["remote"],"ttl":"1h"}`)
+	f.submit("alice", `{"handler":"remote"}`)
+	j := w.next()
+	f.expect(200, `"stale":["`+j.ID+`"]`, "worker", w.route("reports"), `{"reports":[{"id":"`+j.ID+`","outcome":"done"},{"id":"`+j.ID+`","outcome":"failed"}]}`)
+	w.ended(j, "done")
+}
