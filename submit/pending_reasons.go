@@ -77,7 +77,7 @@ func (o *Outlook) Reasons(now time.Time) (reasons []Reason) {
 	if o.Task.Spec.Workflow != nil { // a workflow needs no worker
 		return reasons
 	}
-	unfit, full := o.workerReasons()
+	unfit, full := o.workerReasons(now)
 	reasons = append(reasons, unfit...)
 	if queue := o.Task.Spec.QueueName(); o.Queue.Paused {
 		reasons = append(reasons, Reason{Obstacle: QueuePaused, Text: "queue " + queue + " is paused", Queue: queue})
@@ -97,7 +97,7 @@ func (o *Outlook) Reasons(now time.Time) (reasons []Reason) {
 // workerReasons explains why no worker can take the task. The "unfit" result is set if no worker
 // meets the task's requirements. The "full" result is set if some workers do, but none of them has
 // enough free capacity.
-func (o *Outlook) workerReasons() (unfit, full []Reason) {
+func (o *Outlook) workerReasons(now time.Time) (unfit, full []Reason) {
 	one := func(why Obstacle, text string) []Reason { return []Reason{{Obstacle: why, Text: text}} }
 	workers := o.availableWorkers()
 	if len(workers) == 0 {
@@ -128,6 +128,9 @@ func (o *Outlook) workerReasons() (unfit, full []Reason) {
 		return one(NotMet, text), nil
 	}
 	workers = slices.DeleteFunc(workers, func(w Worker) bool { return !o.canRun(w) })
+	if workers, unfit = o.dropExpiringWorkers(workers, now); len(workers) == 0 {
+		return unfit, nil
+	}
 	workers, sick := o.dropSickWorkers(workers)
 	if len(workers) == 0 {
 		return sick, nil
@@ -527,6 +530,8 @@ func (o *Outlook) WhyNot(w Worker) string {
 			return fmt.Sprintf("it does not support %.40q, which the task requires", unknown[0])
 		}
 		return "it does not support cluster-wide limits"
+	case o.lacksTime(w, time.Now()):
+		return "its remaining time is shorter than the task's timeout"
 	case o.avoidanceText(w) != "":
 		return "it " + o.avoidanceText(w)
 	case o.Task.isSuspect() && len(w.Assigned) > 0:

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/google/uuid"
 )
@@ -57,6 +58,10 @@ type Registration struct {
 	// Draining is true if the worker accepts no new tasks and will exit when its running tasks
 	// finish.
 	Draining bool `json:"draining,omitempty"`
+
+	// Deadline is when a worker with a time limit stops its tasks, on the worker's clock. The worker
+	// is not assigned a task whose timeout would end later.
+	Deadline time.Time `json:"deadline,omitzero"`
 
 	// These fields each hold a reason why the worker cannot run tasks, or "".
 	Unhealthy string `json:"unhealthy,omitempty"` // the health check fails; the worker starts no task

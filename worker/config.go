@@ -93,6 +93,15 @@ type Config struct {
 	// read it.
 	Leave bool
 
+	// IdleTimeout makes the worker drain and exit after it has run no task for this long. Default:
+	// never.
+	IdleTimeout time.Duration
+
+	// TimeLimit is the time, counted from [New], within which the worker exits. Shortly before the
+	// limit, the worker stops its tasks and hands them back, and Run returns nil. The worker starts
+	// no task whose timeout is longer than the time until then. Default: none.
+	TimeLimit time.Duration
+
 	// StopGrace is the time between SIGTERM and SIGKILL when the worker kills a command. Default:
 	// 10 s.
 	StopGrace time.Duration
@@ -213,6 +222,8 @@ func (c Config) withDefaults() (Config, error) {
 		return c, fmt.Errorf("worker: %d slots: must be at least 1", c.Slots)
 	case c.OutputLimit < 0 || c.OutputTotal < 0 || c.OutputAge < 0 || c.StopGrace < 0:
 		return c, errors.New("worker: OutputLimit, OutputTotal, OutputAge and StopGrace must not be negative")
+	case c.IdleTimeout < 0 || c.TimeLimit < 0:
+		return c, errors.New("worker: IdleTimeout and TimeLimit must not be negative")
 	case c.HealthInterval < 0:
 		return c, errors.New("worker: HealthInterval must not be negative")
 	case c.Dir == "":

@@ -70,7 +70,7 @@ func (w *Worker) runUnit(ctx context.Context, u *attempt, values *turns.Values) 
 	}
 	done, err := w.prepareResults(ctx, u)
 	defer done()
-	for first := true; !w.healthTracker.refuses(u); first = false {
+	for first := true; !w.healthTracker.refuses(u) && !w.lifetime.isTooShortFor(u); first = false {
 		if !first && u.afterDir != "" && u.fault == nil {
 			err = w.prepareAfterDir(ctx, u) // the previous element may have changed the directory
 		}

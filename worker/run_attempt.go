@@ -100,7 +100,7 @@ func (a *attempt) conclude(r task.Attempt) (task.Attempt, task.Status) {
 
 // grace returns the time between SIGTERM and SIGKILL for the attempt's command.
 func (w *Worker) grace(a *attempt) time.Duration {
-	return cmp.Or(time.Duration(a.spec.Grace), w.cfg.StopGrace)
+	return w.lifetime.capGrace(cmp.Or(time.Duration(a.spec.Grace), w.cfg.StopGrace))
 }
 
 // exceedsLimit reports whether the attempt number is above task.MaxAttempts.

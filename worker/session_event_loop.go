@@ -220,7 +220,7 @@ func (i *instance) loop(live, stop context.Context, drain <-chan struct{}) error
 				cancel(ErrStopped)
 				grace = max(grace, i.w.grace(a.attempt))
 			}
-			deadline = time.After(grace + stopSlack)
+			deadline = time.After(i.w.lifetime.stopTimeout(context.Cause(stop), grace+stopSlack))
 		case <-deadline:
 			return context.Cause(stop)
 		case number := <-i.w.launcher.Revoked():
@@ -248,8 +248,12 @@ func (i *instance) advance(live context.Context, timer *time.Timer) {
 	if i.w.healthTracker.condition() != (condition{}) {
 		i.handBack(i.slots.unqueue(func(a *assignment) bool { return i.w.healthTracker.refuses(a.attempt) }))
 	}
+	if !i.w.lifetime.deadline.IsZero() {
+		i.handBack(i.slots.unqueue(func(a *assignment) bool { return i.w.lifetime.isTooShortFor(a.attempt) }))
+	}
 	if len(i.w.unreported) < maxUnreported && !i.w.backoff.pausing(now) {
 		started := i.slots.start()
+		i.w.lifetime.setIdle(i.slots.busy == 0) // the attempts may finish before this method returns
 		for _, a := range started {
 			i.start(live, a)
 		}
@@ -258,6 +262,7 @@ func (i *instance) advance(live context.Context, timer *time.Timer) {
 		}
 	}
 	i.w.stats.observeSlots(i.slots)
+	i.w.lifetime.setIdle(i.slots.busy == 0)
 	if i.slots.draining && i.slots.busy == 0 {
 		i.drain() // immediately hand back assignments that arrived during the drain
 	}
@@ -382,6 +387,7 @@ func (i *instance) unfinished() map[task.ID]bool {
 // close kills the instance's commands and passes its unwritten reports to the next instance.
 func (i *instance) close() {
 	i.w.launcher.Revoke(i.number)
+	i.w.lifetime.setIdle(true)
 	for i.batchesInFlight > 0 {
 		i.handleBatchResult(<-i.reports)
 	}

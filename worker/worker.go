@@ -53,6 +53,7 @@ type Worker struct {
 	sealKey  seal.KeyCache
 	handling atomic.Int32 // number of running array units that use a Go handler
 
+	lifetime      lifetime
 	healthTracker healthTracker
 	retries       lookup.Finder // finds the retries of dependencies
 
@@ -115,6 +116,7 @@ func New(cfg Config) (*Worker, error) {
 		progress: progress.New(),
 	}
 	w.failures.log, w.healthTracker.changed = cfg.Log, make(chan struct{}, 1)
+	w.lifetime.begin(&cfg)
 	w.users = newUserTable(&w.cfg, dir)
 	w.turns = turns.New(cfg.Log, w.keepElements)
 	return w, nil
@@ -142,6 +144,10 @@ func (w *Worker) Addr() net.Addr { return w.listener.Addr() }
 // If the session is lost, or may be lost, the worker kills its commands before their tasks can be
 // reassigned, and registers again. No command is alive when Run returns.
 func (w *Worker) Run(ctx context.Context, drain <-chan struct{}) error {
+	return w.lifetime.limit(ctx, drain, w.runUntilStopped)
+}
+
+func (w *Worker) runUntilStopped(ctx context.Context, drain <-chan struct{}) error {
 	defer w.dir.close()
 	defer w.failures.flush()
 	defer w.users.close()

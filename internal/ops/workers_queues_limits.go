@@ -46,7 +46,8 @@ type Worker struct {
 	Enforces []string          `json:"enforces,omitempty"` // The resources whose limits the worker enforces.
 	Labels   map[string]string `json:"labels,omitempty"`
 	Since    time.Time         `json:"since,omitzero"`
-	Tasks    []task.ID         `json:"tasks"` // Assigned tasks. With prefetching, they can outnumber the slots.
+	Deadline time.Time         `json:"deadline,omitzero"` // When a worker with a time limit stops its tasks.
+	Tasks    []task.ID         `json:"tasks"`             // Assigned tasks. With prefetching, they can outnumber the slots.
 }
 
 // NewWorker returns the view of w.
@@ -54,7 +55,7 @@ func NewWorker(w submit.Worker) Worker {
 	v := Worker{
 		Instance: w.Instance, Name: w.Name, Addr: w.Addr, Host: w.Host, PID: w.PID, Version: w.Version, Slots: w.Slots,
 		Queues: w.Queues, Handlers: w.Handlers, Commands: w.Commands, Offers: w.Offers, Enforces: w.Enforces, Labels: w.Labels,
-		Reason: w.HealthReason, Since: w.Since.UTC(), Tasks: append([]task.ID{}, w.Assigned...),
+		Reason: w.HealthReason, Since: w.Since.UTC(), Deadline: w.Deadline, Tasks: append([]task.ID{}, w.Assigned...),
 	}
 	switch {
 	case !w.Alive:

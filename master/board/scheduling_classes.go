@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/placement"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -22,11 +23,14 @@ type classKey struct {
 	ownerName  string
 	needs      string // see [task.Demand.Key]
 	excluded   string // the workers that have declined the units; see exclusionKey
+
+	timeout time.Duration // see [placement.RoundTimeout]
 }
 
 func classKeyOf(s task.Spec) classKey {
 	k := classKey{priority: int8(s.Urgency()), isArray: s.Array != nil, isHook: s.HookOf != "", queueName: s.QueueName(), ownerName: ownerOf(&s), needs: s.Demand().Key()}
 	k.isWorkflow, k.isManaged = s.Workflow != nil, s.Workflow != nil || s.AwaitsItems()
+	k.timeout = placement.RoundTimeout(s.Timeout)
 	switch len(s.Requires) {
 	case 0:
 	case 1:
@@ -41,6 +45,7 @@ func classKeyOf(s task.Spec) classKey {
 // owner, priority and requirements.
 type class struct {
 	classKey
+	clock       *clock      // nil in the built-in classes, which have no timeout
 	queue       *queue      // nil if the class's ID is free
 	usage       *ownerUsage // the owner's usage of the queue
 	waiting     readyQueue  // waiting units, except suspects
@@ -124,7 +129,7 @@ func (t *classTable) intern(s task.Spec, declinedBy ...string) (id classID, ok b
 	t.hasNeeds = t.hasNeeds || len(s.Needs) > 0
 	t.hasExclusions = t.hasExclusions || k.excluded != ""
 	t.ids[k] = id
-	*t.all[id] = class{classKey: k, queue: t.queues.get(k.queueName), fullDemand: s.Demand(), requires: s.Requires, unsupported: s.Unknown(t.supported)}
+	*t.all[id] = class{classKey: k, clock: t.queues.clock, queue: t.queues.get(k.queueName), fullDemand: s.Demand(), requires: s.Requires, unsupported: s.Unknown(t.supported)}
 	t.all[id].usage = t.owners.usageOf(t.all[id].queue, k.ownerName)
 	t.limits.splitDemand(t.all[id])
 	return id, true

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/mwqueue/mw/internal/workerhealth"
 	"github.com/mwqueue/mw/task"
@@ -62,6 +63,7 @@ func (w *worker) acceptsUnits() bool {
 type standing struct {
 	usable     bool // the worker accepts units and can start commands
 	restricted bool
+	minutes    int64 // the time until the worker's deadline; the worker is eligible for fewer classes as it passes
 }
 
 // workerHealth is the part of a [workerTable] that tracks sick workers.
@@ -129,7 +131,11 @@ func (b *Board) assessWorkers() {
 		b.clock.wakeAt(next)
 	}
 	for _, w := range t.sorted() {
-		if s := (standing{w.acceptsUnits() && w.reg.Fault == "", w.health.Restricted}); s != w.standing {
+		s := standing{usable: w.acceptsUnits() && w.reg.Fault == "", restricted: w.health.Restricted}
+		if !w.reg.Deadline.IsZero() {
+			s.minutes = int64(w.reg.Deadline.Sub(now) / time.Minute)
+		}
+		if s != w.standing {
 			w.standing, h.matters = s, h.matters || s.restricted
 			h.epoch++
 		}

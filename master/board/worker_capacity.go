@@ -76,8 +76,12 @@ func (c *capacity) canRun(of *class) bool { return of.isEligible(c.reg) && c.adm
 
 // isEligible reports whether a worker meets the requirements of the class.
 func (c *class) isEligible(w *task.Registration) bool {
-	r := placement.Requirements{Queue: c.queueName, Demand: c.demand, Capabilities: c.requires, IsArray: c.isArray, HoldsLimit: c.holdsLimit()}
-	return r.MetBy(w)
+	r := c.requirements()
+	return r.MetBy(w) && (c.timeout == 0 || placement.HasTime(w, c.timeout, c.clock.now))
+}
+
+func (c *class) requirements() placement.Requirements {
+	return placement.Requirements{Queue: c.queueName, Demand: c.demand, Capabilities: c.requires, IsArray: c.isArray, HoldsLimit: c.holdsLimit()}
 }
 
 // anyCanRun reports whether units of the class may start and some worker is eligible for them. If

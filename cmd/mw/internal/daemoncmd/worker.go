@@ -48,10 +48,11 @@ Examples:
    mw worker
    mw worker --name build1 --slots 8 --label disk=ssd
    mw worker --queue gpu,default
+   mw worker --idle-timeout 5m --time-limit 4h
    mw worker --handler resize=./resize.py    for "mw submit --handler resize"
    sudo mw worker --run-as mw                hide the worker's key from tasks`,
 		Flags: append([]cli.Flag{
-			&cli.StringFlag{Name: "name", Usage: "`NAME` of the worker (default: the host name)"},
+			&cli.StringFlag{Name: "name", Usage: "`NAME` of the worker", DefaultText: "the host name, with a number if that is in use"},
 			&cli.IntFlag{Name: "slots", Value: defaultSlots(), DefaultText: "one per CPU", Usage: "run up to `N` tasks concurrently"},
 			&cli.StringSliceFlag{Name: "queue", Usage: "accept only tasks from the queue `NAME`; repeatable or comma-separated", DefaultText: "all queues"},
 			&cli.StringSliceFlag{Name: "label", Usage: "set the label `K=V`, which tasks select with --on; repeatable. arch and os are set automatically"},
@@ -66,6 +67,8 @@ Examples:
 			&cli.DurationFlag{Name: "output-age", Value: 24 * time.Hour, Usage: "delete output `D` after its attempt finished"},
 			&cli.StringFlag{Name: "keep", Usage: "store output in the shared directory `DIR`, so that other workers can serve it if this machine is gone"},
 			&cli.DurationFlag{Name: "grace", Value: 10 * time.Second, Usage: "wait `D` between SIGTERM and SIGKILL when a command is stopped"},
+			&cli.DurationFlag{Name: "idle-timeout", DefaultText: "never", Usage: "exit after `D` without a running task"},
+			&cli.DurationFlag{Name: "time-limit", DefaultText: "the limit of the Slurm or PBS job", Usage: "exit within `D`, and hand back running tasks before that"},
 			&cli.StringFlag{Name: "health-check", Usage: "run the shell command `CMD` periodically, and start no tasks while it fails"},
 			&cli.DurationFlag{Name: "health-interval", Value: 30 * time.Second, Usage: "wait `D` between two health checks"},
 			metricsFlag(),
@@ -80,9 +83,12 @@ Examples:
 			if err != nil {
 				return err
 			}
+			if err := fitToAllocation(c, &cfg); err != nil {
+				return err
+			}
 			signals := interrupt.NotifyHangup(interrupt.Notify())
 			defer signal.Stop(signals)
-			w, err := daemon.RetryBind(worker.New, cfg)
+			w, err := openWorker(c, cfg)
 			if err != nil {
 				return err
 			}
@@ -116,6 +122,8 @@ func WorkerConfig(c *cli.Context) (worker.Config, error) {
 		RunAsOwner:  c.Bool("run-as-owner"),
 		Version:     cmdline.Version(c),
 		LimitMemory: true,
+		IdleTimeout: c.Duration("idle-timeout"),
+		TimeLimit:   c.Duration("time-limit"),
 
 		HealthCheck:    c.String("health-check"),
 		HealthInterval: c.Duration("health-interval"),
@@ -177,6 +185,11 @@ func checkWorkerFlags(c *cli.Context) error {
 	for _, name := range []string{"output-age", "grace", "health-interval"} {
 		if d := c.Duration(name); d <= 0 {
 			return cmdline.Usagef(c, "--%s is %s, must be more than 0", name, d)
+		}
+	}
+	for _, name := range []string{"idle-timeout", "time-limit"} {
+		if d := c.Duration(name); d < 0 {
+			return cmdline.Usagef(c, "--%s is %s, must not be negative", name, d)
 		}
 	}
 	if (c.IsSet("health-check") || c.IsSet("health-interval")) && strings.TrimSpace(c.String("health-check")) == "" {

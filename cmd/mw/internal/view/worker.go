@@ -19,7 +19,7 @@ func WorkerListing(workers []ops.Worker) cmdline.Listing[ops.Worker] {
 	now := time.Now()
 	return cmdline.Listing[ops.Worker]{
 		Rows:   workers,
-		Header: []string{"INSTANCE", "STATE", "TASKS", "SLOTS", "ADDR", "HOST", "AGE", "QUEUES", "HANDLERS", "OFFERS", "ENFORCES", "LABELS", "REASON"},
+		Header: []string{"INSTANCE", "STATE", "TASKS", "SLOTS", "ADDR", "HOST", "AGE", "QUEUES", "HANDLERS", "OFFERS", "ENFORCES", "LABELS", "LEFT", "REASON"},
 		Cells: func(w ops.Worker) []string {
 			host := w.Host
 			if host == task.InstanceName(w.Instance) {
@@ -28,16 +28,24 @@ func WorkerListing(workers []ops.Worker) cmdline.Listing[ops.Worker] {
 			return []string{
 				w.Instance, w.State, fmt.Sprint(len(w.Tasks)), fmt.Sprint(w.Slots), httpAddr(w.Addr, w.Host),
 				console.Abbreviate(host, 30), console.FormatAge(w.Since, now), console.Abbreviate(strings.Join(w.Queues, " "), 60), console.Abbreviate(strings.Join(w.Handlers, " "), 60), console.Abbreviate(w.Offers.String(), 60), console.Abbreviate(strings.Join(w.Enforces, " "), 60), console.Abbreviate(console.FormatPairs(w.Labels), 60),
-				w.Reason,
+				timeLeft(w.Deadline, now), w.Reason,
 			}
 		},
 		ID:   func(w ops.Worker) string { return w.Instance },
 		JSON: func(w ops.Worker) any { return w },
 
-		Optional: []string{"ADDR", "HOST", "QUEUES", "HANDLERS", "ENFORCES", "REASON"},
+		Optional: []string{"ADDR", "HOST", "QUEUES", "HANDLERS", "ENFORCES", "LEFT", "REASON"},
 
 		Truncate: true, // Long labels are truncated; the JSON output has them in full.
 	}
+}
+
+// timeLeft formats the time until a worker's deadline. It returns "" if the worker has none.
+func timeLeft(deadline, now time.Time) string {
+	if deadline.IsZero() {
+		return ""
+	}
+	return console.FormatAge(now, deadline)
 }
 
 // httpAddr returns a worker's plain HTTP address, or "" if it is a loopback address on another

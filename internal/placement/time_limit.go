@@ -1,0 +1,31 @@
+package placement
+
+import (
+	"time"
+
+	"github.com/mwqueue/mw/task"
+)
+
+// RoundTimeout rounds a task's timeout up, by at most 15 minutes for a timeout of less than a day.
+// Tasks with different timeouts are in different scheduling classes, and rounding bounds their number.
+func RoundTimeout(timeout task.Duration) time.Duration {
+	const day = 24 * time.Hour
+	d, step := min(max(time.Duration(timeout), 0), 366*day), day
+	switch {
+	case d < time.Minute:
+		step = time.Second
+	case d < 2*time.Hour:
+		step = time.Minute
+	case d < day:
+		step = 15 * time.Minute
+	case d < 7*day:
+		step = time.Hour
+	}
+	return (d + step - 1) / step * step
+}
+
+// HasTime reports whether a task that starts at the given time reaches its rounded timeout before the
+// worker's deadline. A task without a timeout fits on every worker.
+func HasTime(w *task.Registration, timeout time.Duration, now time.Time) bool {
+	return timeout == 0 || w.Deadline.IsZero() || timeout <= w.Deadline.Sub(now)
+}
