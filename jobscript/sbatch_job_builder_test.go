@@ -117,6 +117,7 @@ func TestSbatchOptions(t *testing.T) {
 
 		{"-d 41", "--after-any=41"},
 		{"-d afternotok:41", "--after-failed=41"},
+		{"-d aftercorr:41", "--after-each=41"},
 		{"-d afterok:41?afterok:42", "line 2: --dependency: any-of dependencies (?) are not supported"},
 		{"-d after:41", `line 2: --dependency: "after:41": unsupported dependency type`},
 		{"-d afterok:$JOB", `line 2: --dependency: "afterok:$JOB": variables are not expanded`},

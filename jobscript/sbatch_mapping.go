@@ -104,9 +104,9 @@ func (j *jobBuilder) readDependency(value string) error {
 		if _, err := strconv.Atoi(part); err == nil { // sbatch treats a bare job ID as afterany
 			kind, ids, named = "afterany", part, true
 		}
-		flag := map[string]string{"afterok": "after", "afterany": "after-any", "afternotok": "after-failed"}[kind]
+		flag := map[string]string{"afterok": "after", "afterany": "after-any", "afternotok": "after-failed", "aftercorr": "after-each"}[kind]
 		if flag == "" {
-			return fmt.Errorf("%q: unsupported dependency type: want afterok, afterany, afternotok or singleton", part)
+			return fmt.Errorf("%q: unsupported dependency type: want afterok, afterany, afternotok, aftercorr or singleton", part)
 		}
 		if !named || ids == "" {
 			return fmt.Errorf("%q lacks a task ID", part)

@@ -190,6 +190,9 @@ func (l *leader) watchArrays(ctx context.Context) {
 		child, cancel := context.WithCancel(ctx)
 		l.arrays[u] = arrayWatch{reading, cancel}
 		l.wg.Go(func() { l.watchParts(child, u, reading) })
+		if l.b.HasBlockedElements(u) {
+			l.wg.Go(func() { l.followCounterparts(child, u, reading) })
+		}
 	}
 	for u, f := range l.arrays {
 		if !present[u] {

@@ -253,6 +253,7 @@ func (r reader) children(ctx context.Context, id task.ID, a board.Answer) board.
 			return board.Answer{Err: err}
 		}
 		attempt := task.ParseAttempt(data)
+		a.Spec = a.Spec.WithMemory(attempt.NextMemory)
 		if attempt.Outcome == task.OutcomeLost {
 			a.LostWith = append(a.LostWith, attempt.Worker)
 			a.Deaths++

@@ -42,6 +42,9 @@ type Attempt struct {
 	// that the worker killed when the command exited.
 	Warning string `json:"warning,omitempty"`
 
+	// NextMemory is the memory in bytes that later attempts get, because this attempt ran out of memory.
+	NextMemory int64 `json:"next_mem,omitempty"`
+
 	// SkippedFor is the dependency that caused this task to be skipped.
 	SkippedFor ID `json:"skipped_for,omitempty"`
 
@@ -172,6 +175,7 @@ func (a Attempt) Encode() []byte {
 	o.number("cpu_ms", a.CPUMillis)
 	o.number("peak_memory", a.PeakMemory)
 	o.text("warning", a.Warning)
+	o.number("next_mem", a.NextMemory)
 	o.text("skipped_for", string(a.SkippedFor))
 	if a.Again != 0 {
 		o.raw("again", encodeJSON(a.Again))

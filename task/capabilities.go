@@ -18,7 +18,7 @@ import (
 // If a new spec field must not be ignored by older versions, it needs a new capability.
 func Words() []string {
 	return []string{"requires", wordStdin, wordQueue, wordAfter, wordRetry, wordOnce, wordExpire, wordHeld, wordNeeds, wordAt, wordHooks, wordHeldWith, WordDrain, WordSchedule, WordArray, bulk.Capability, backlog.Capability,
-		wordShell, secret.Capability, WordAfterRetries, cronsyntax.Capability, owners.Capability, lease.Capability, WordWorkflow}
+		wordShell, secret.Capability, WordAfterRetries, cronsyntax.Capability, owners.Capability, lease.Capability, WordWorkflow, wordMaxMemory}
 }
 
 const (
@@ -62,6 +62,7 @@ func (s Spec) WithRequires() Spec {
 		{wordQueue, s.QueueName() != DefaultQueue},
 		{wordAfter, len(s.After) > 0},
 		{wordRetry, s.Retries > 0},
+		{wordMaxMemory, s.MaxMemory > 0},
 		{wordOnce, s.AtMostOnce},
 		{wordShell, s.needsOtherShell()},
 		{wordExpire, s.Expire > 0},

@@ -78,6 +78,10 @@ type Spec struct {
 	// [Registration].Enforces. Other resources are only counted.
 	Needs Amounts `json:"needs,omitempty"`
 
+	// MaxMemory lets the [Memory] in Needs double after each attempt that is killed for exceeding it, up
+	// to this many bytes.
+	MaxMemory int64 `json:"max_mem,omitempty"`
+
 	// After lists the task's dependencies, which must finish before it starts. If a dependency
 	// finishes without meeting its condition, this task ends as [StatusSkipped].
 	After []After `json:"after,omitempty"`
@@ -256,7 +260,7 @@ func (s *Spec) isSimple() bool {
 		!s.Unique && s.KeyFor == 0 && s.Env == nil && s.Dir == "" && s.Stdin == nil && s.Timeout == 0 && s.Priority == 0 &&
 		s.Queue == "" && s.On == nil && s.Needs == nil && s.After == nil && !s.Held && s.HeldWith == "" && s.Control == "" &&
 		s.Task == "" && s.Retries == 0 && s.Backoff == Backoff{} && s.RetryOn == nil && s.FailOn == nil && s.At.IsZero() &&
-		s.Delay == 0 && s.Expire == 0 && !s.AtMostOnce && s.Grace == 0 && s.Array == nil && s.Schedule == "" && s.RetryOf == "" && s.RetryRoot == "" && !s.RetryPartial && !s.Singleton &&
+		s.Delay == 0 && s.Expire == 0 && !s.AtMostOnce && s.Grace == 0 && s.MaxMemory == 0 && s.Array == nil && s.Schedule == "" && s.RetryOf == "" && s.RetryRoot == "" && !s.RetryPartial && !s.Singleton &&
 		s.OnSuccess == nil && s.OnFailure == nil && s.HookOf == "" && s.Requires == nil
 }
 
@@ -303,7 +307,7 @@ func (s Spec) Validate() error {
 			return fmt.Errorf("task: spec: %w", err)
 		}
 	}
-	if err := cmp.Or(s.validateOwner(), s.validateInterpreter(), s.validateEnv(), s.validateSecrets(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray(), s.validateWorkflow()); err != nil {
+	if err := cmp.Or(s.validateOwner(), s.validateInterpreter(), s.validateEnv(), s.validateSecrets(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray(), s.validateWorkflow(), s.validateMaxMemory()); err != nil {
 		return err
 	}
 	return s.validateText()

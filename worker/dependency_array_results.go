@@ -110,7 +110,7 @@ func (d dependencyReader) findSources(ctx context.Context, dependency task.After
 		for _, s := range spans {
 			letter, ended := array.LetterOf(s.Status)
 			for position := s.First; position <= min(s.Last, shape.Count-1); position++ {
-				if found[position] {
+				if found[position] || d.ignores(dependency, shape.Number(position), s.Status) {
 					continue
 				}
 				if !ended {

@@ -41,6 +41,8 @@ type dependencyReader struct {
 	session *coordinator.Session
 	retries *lookup.Finder
 	servers []string // the addresses of ZooKeeper
+
+	counterparts *counterparts // set while an element with a task.EachElement dependency is prepared
 }
 
 // maxResultReads limits how many dependency results are read concurrently.
@@ -61,7 +63,11 @@ func (d dependencyReader) write(ctx context.Context, after []task.After) error {
 	g.SetLimit(maxResultReads)
 	for i, a := range after {
 		g.Go(func() (err error) {
-			arrays[i], err = d.writeTask(reading, a)
+			if a.Each == task.EachElement {
+				arrays[i], err = d.writeCounterpart(reading, a)
+			} else {
+				arrays[i], err = d.writeTask(reading, a)
+			}
 			return err
 		})
 	}

@@ -85,7 +85,12 @@ func (w *Worker) prepareAfterDir(ctx context.Context, a *attempt) error {
 	if a.unit != nil && isUntouched(a.afterDir) {
 		return nil
 	}
-	reader := dependencyReader{s: a.tasks, dir: a.afterDir, session: a.session, retries: &w.retries, servers: w.cfg.Coordinator.Servers}
+	return w.writeAfterDir(ctx, a)
+}
+
+// writeAfterDir fills a.afterDir and its $MW_STEPS.
+func (w *Worker) writeAfterDir(ctx context.Context, a *attempt) error {
+	reader := dependencyReader{counterparts: a.counterparts, s: a.tasks, dir: a.afterDir, session: a.session, retries: &w.retries, servers: w.cfg.Coordinator.Servers}
 	err := reader.write(ctx, a.spec.After)
 	if dir := a.stepsDir(); err == nil && dir != "" {
 		if err = output.RemoveTree(dir); err == nil {

@@ -107,6 +107,14 @@ func (w *Worker) runElement(next turns.Element, u *attempt, values *turns.Values
 	back := turns.End{Letter: array.Again(next.Charged)}
 	a := *u
 	a.element, a.charged, a.number = next.Position, next.Charged, next.Charged+1
+	if a.fault == nil && a.spec.Source(task.EachElement) != "" {
+		err := w.prepareCounterpart(next.Context, u, &a)
+		if a.fault = missingResult(err); next.Context.Err() != nil {
+			return back, nil
+		} else if a.fault == nil && err != nil {
+			return back, err
+		}
+	}
 	if a.fault == nil {
 		value, err := values.Checked(next.Context, u.tasks, a.task, *a.spec.Array, next.Position, u.acceptsValues)
 		if err == nil {

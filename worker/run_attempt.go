@@ -60,6 +60,8 @@ type attempt struct {
 	tasks    resultReader // reads the results of dependencies
 	afterDir string       // directory with the results of dependencies; empty if there are none
 
+	counterparts *counterparts // set for an array with a task.EachElement dependency
+
 	endedOutput string // for a hook, the file with the output of the task that triggered it
 	endedText   string // replaces that file if the hook is a Go handler
 

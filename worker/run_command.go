@@ -61,6 +61,9 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 	if req.Stdin != "" {
 		defer os.Remove(req.Stdin)
 	}
+	if err := raiseMemory(ctx, a); err != nil {
+		return launchFailure(context.Cause(ctx), err)
+	}
 	group, err := w.limitMemory(a)
 	if err != nil {
 		return task.Attempt{}, err
@@ -85,6 +88,7 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 	r := commandRecord(end, cause, a.assigned.Charged())
 	if outOfMemory {
 		recordOutOfMemory(&r, a.spec.Needs[task.Memory])
+		requestMemory(&r, a.spec)
 	}
 	w.dir.outputs.Added(outputError(end), r.StdoutBytes, r.StderrBytes)
 	if r.Outcome == task.OutcomeFailed && !outOfMemory {

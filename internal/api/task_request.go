@@ -45,12 +45,14 @@ type TaskRequest struct {
 	After       List `json:"after,omitempty" doc:"Start after these tasks have succeeded: IDs, key=K, name=NAME, or tasks of the same workflow."`
 	AfterAny    List `json:"after-any,omitempty" doc:"Start after these tasks have finished, whatever their outcome."`
 	AfterFailed List `json:"after-failed,omitempty" doc:"Start after these tasks have failed."`
+	AfterEach   List `json:"after-each,omitempty" doc:"Start each element of an array after the element with the same number in this array has succeeded."`
 
-	CPUs Text            `json:"cpus,omitempty" doc:"The number of worker slots."`
-	Mem  Text            `json:"mem,omitempty" doc:"Memory, such as 8G."`
-	GPUs Text            `json:"gpus,omitempty" doc:"The number of GPUs."`
-	Need map[string]Text `json:"need,omitempty" doc:"Units of worker resources, concurrency limits and rate limits."`
-	On   map[string]Text `json:"on,omitempty" doc:"Labels that the worker must have."`
+	CPUs   Text            `json:"cpus,omitempty" doc:"The number of worker slots."`
+	Mem    Text            `json:"mem,omitempty" doc:"Memory, such as 8G."`
+	MaxMem Text            `json:"max-mem,omitempty" doc:"After an out-of-memory kill, double mem for the next retry, up to this size."`
+	GPUs   Text            `json:"gpus,omitempty" doc:"The number of GPUs."`
+	Need   map[string]Text `json:"need,omitempty" doc:"Units of worker resources, concurrency limits and rate limits."`
+	On     map[string]Text `json:"on,omitempty" doc:"Labels that the worker must have."`
 
 	At         time.Time `json:"at,omitzero" doc:"The earliest start time."`
 	In         Duration  `json:"in,omitempty" doc:"The delay before the start."`
@@ -145,6 +147,12 @@ func (r TaskRequest) readKey(spec *task.Spec) error {
 }
 
 func (r TaskRequest) readNeeds(spec *task.Spec) error {
+	if r.MaxMem != "" {
+		var ok bool
+		if spec.MaxMemory, ok = units.ParseSize(string(r.MaxMem)); !ok {
+			return fmt.Errorf("max-mem is %.40q, want a size such as 512M or 8G", r.MaxMem)
+		}
+	}
 	needs := make(map[string]Text)
 	maps.Copy(needs, r.Need)
 	for name, text := range map[string]Text{task.CPUs: r.CPUs, task.Memory: r.Mem, task.GPUs: r.GPUs} {
@@ -258,7 +266,7 @@ func (r TaskRequest) Dependencies(steps map[string]int) (existing []ops.Dependen
 		texts List
 	}{
 		{"after", task.IfDone, "", r.After}, {"after-any", task.IfAny, "", r.AfterAny}, {"after-failed", task.IfFailed, "", r.AfterFailed},
-		{"each-from", task.IfDone, task.EachItem, r.EachFrom},
+		{"each-from", task.IfDone, task.EachItem, r.EachFrom}, {"after-each", task.IfDone, task.EachElement, r.AfterEach},
 	} {
 		for _, text := range field.texts {
 			if i, ok := steps[text]; ok {

@@ -97,7 +97,7 @@ func (d Direct) unsuccessful(ctx context.Context, t submit.Task) (ids []task.ID,
 		if other.Spec.Owner != t.Spec.Owner && caller.From(ctx).Verified {
 			continue
 		}
-		if link := retries.LinkOf(other.ID, other.Spec); link.IsRetry() || other.State == string(task.StatusSkipped) {
+		if link := retries.LinkOf(other.ID, other.Spec); link.IsRetry() || wasSkipped(other) {
 			spec := task.Spec{After: other.Spec.After, RetryOf: link.Of, RetryRoot: link.Root, StepOf: other.Spec.StepOf}
 			later = append(later, submit.Task{ID: other.ID, State: other.State, Spec: spec})
 		}
@@ -109,7 +109,7 @@ func (d Direct) unsuccessful(ctx context.Context, t submit.Task) (ids []task.ID,
 		switch link := retries.LinkOf(other.ID, other.Spec); {
 		case reached[link.FamilyRoot()]:
 			reached[other.ID] = true
-		case other.State == string(task.StatusSkipped) && other.Spec.StepOf == "" && slices.ContainsFunc(other.Spec.After, needsReached):
+		case wasSkipped(other) && other.Spec.StepOf == "" && slices.ContainsFunc(other.Spec.After, needsReached):
 			reached[other.ID], reached[link.FamilyRoot()], members = true, true, append(members, link)
 		}
 	}
@@ -131,6 +131,11 @@ func (d Direct) unsuccessful(ctx context.Context, t submit.Task) (ids []task.ID,
 		return nil, fmt.Errorf("%s %w", t.ID, submit.ErrSucceeded)
 	}
 	return ids, nil
+}
+
+// wasSkipped reports whether a task or some of its elements may have been skipped.
+func wasSkipped(t submit.Task) bool {
+	return t.State == string(task.StatusSkipped) || t.State == string(task.StatusFailed) && t.Spec.Source(task.EachElement) != ""
 }
 
 // change applies the retrier's changes to the retry of t.

@@ -18,6 +18,9 @@ func (c Changes) Apply(spec task.Spec) task.Spec {
 	if len(c.Needs) > 0 {
 		spec.Needs = merge(spec.Needs, c.Needs)
 		maps.DeleteFunc(spec.Needs, func(_ string, n int64) bool { return n == 0 })
+		if mem := spec.Needs[task.Memory]; mem == 0 || mem > spec.MaxMemory {
+			spec.MaxMemory = 0
+		}
 	}
 	if len(c.On) > 0 {
 		spec.On = merge(spec.On, c.On)

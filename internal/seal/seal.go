@@ -159,7 +159,7 @@ func covered(s task.Spec) task.Spec {
 	s.RetryOf, s.RetryRoot, s.RetryPartial = "", "", false
 	s.StepOf, s.Step, s.ScheduledAt = "", "", time.Time{}
 	s.Priority, s.Queue, s.On, s.Needs, s.Held, s.HeldWith = 0, "", nil, nil, false, ""
-	s.At, s.Delay, s.Expire, s.Timeout, s.Grace = time.Time{}, 0, 0, 0, 0
+	s.At, s.Delay, s.Expire, s.Timeout, s.Grace, s.MaxMemory = time.Time{}, 0, 0, 0, 0, 0
 	s.Retries, s.Backoff, s.RetryOn, s.FailOn, s.AtMostOnce = 0, task.Backoff{}, nil, nil, false
 	if s.Array != nil {
 		shape := *s.Array

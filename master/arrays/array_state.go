@@ -49,6 +49,10 @@ type Array struct {
 
 	unreported unreportedRanges
 
+	// In blocked, the elements that wait for their counterparts are unfinished. It is nil for an array
+	// without a task.EachElement dependency.
+	blocked *array.Progress
+
 	parts    []Part // reports that are applied, but not deleted yet
 	lastPart int64  // sequence number of the latest applied report, or -1
 	unsaved  map[int]bool
@@ -93,6 +97,9 @@ func New(spec task.Spec, f Found, now time.Time) (*Array, error) {
 				a.release(array.Range{First: position, Last: position})
 			}
 		}
+	}
+	if isElementWise(spec) {
+		a.block(busy)
 	}
 	for _, r := range f.Owed {
 		a.assigned(r)

@@ -105,6 +105,9 @@ func (a *Array) End(r array.Range, l array.Letter) {
 		}
 	}
 	a.progress.End(r, l)
+	if a.blocked != nil {
+		a.blocked.End(r, l)
+	}
 	a.dropFinished(r)
 }
 
@@ -243,7 +246,7 @@ func (a *Array) Counts() array.Counts {
 // and no worker holds any of its ranges, the caller should reload the array and check
 // [Array.IsOver].
 func (a *Array) IsIdle() bool {
-	return a.saving == nil && !a.hasUnsaved() && len(a.backoffs)+len(a.dead) == 0 && !a.HasNext()
+	return a.saving == nil && !a.hasUnsaved() && len(a.backoffs)+len(a.dead) == 0 && !a.HasNext() && !a.IsBlocked()
 }
 
 // IsFresh reports whether nothing has changed since the array was loaded.

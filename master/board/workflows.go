@@ -187,9 +187,11 @@ func (b *Board) stopWorkflow(u Unit, r *record, status task.Status) {
 // be the last step that a workflow was waiting for.
 func (b *Board) releaseManaged(u Unit) {
 	t := &b.managed
+	if !u.IsRange() {
+		b.deps.remove(pinsOf(u), b.retention.add)
+	}
 	if t.byUnit[u] != nil {
 		delete(t.byUnit, u)
-		b.deps.remove(pinsOf(u), b.retention.add)
 		b.directives.targetStopped(u)
 	}
 	for _, workflow := range t.waiters[u] {
@@ -216,7 +218,7 @@ const ifStarted task.Ending = "started"
 
 // addDependencies records the dependencies in a task's spec.
 func (b *Board) addDependencies(u Unit, s *task.Spec) {
-	after := s.Before()
+	after := b.wholeDependencies(u, s)
 	if s.StepOf == "" || s.StepOf != s.HeldWith {
 		b.deps.add(u, after)
 		return

@@ -33,7 +33,7 @@ var specFields = map[string]fieldRule{
 	"payload": settable, "env": settable, "stdin": settable, "path_prefix": settable, "secrets": settable,
 	"name": settable | public, "dir": settable | public, "queue": settable | public, "priority": settable | public,
 	"on": settable | public, "needs": settable | public, "held": settable | public, "requires": settable | public,
-	"timeout": settable | public, "expire": settable | public, "grace": settable | public,
+	"timeout": settable | public, "expire": settable | public, "grace": settable | public, "max_mem": settable | public,
 	"at": settable | public, "delay": settable | public, "at_most_once": settable | public,
 	"retries": settable | public, "backoff": settable | public, "retry_on": settable | public, "fail_on": settable | public,
 	"after": settable | public, "array": settable | public, "singleton": settable | public,

@@ -15,7 +15,10 @@ var dependencyConditions = []struct {
 	flag string
 	ends task.Ending
 	each task.Each
-}{{"after", task.IfDone, ""}, {"after-any", task.IfAny, ""}, {"after-failed", task.IfFailed, ""}, {"each-from", task.IfDone, task.EachItem}}
+}{
+	{"after", task.IfDone, ""}, {"after-any", task.IfAny, ""}, {"after-failed", task.IfFailed, ""},
+	{"each-from", task.IfDone, task.EachItem}, {"after-each", task.IfDone, task.EachElement},
+}
 
 func dependencyFlags() []cli.Flag {
 	const category = "Dependencies"
@@ -23,6 +26,7 @@ func dependencyFlags() []cli.Flag {
 		&cli.StringSliceFlag{Category: category, Name: "after", Usage: "start after these `TASKS` have succeeded; give comma-separated IDs, key=K, or name=NAME for all tasks with that name; repeatable"},
 		&cli.StringSliceFlag{Category: category, Name: "after-any", Usage: "start after these `TASKS` have finished, whatever their outcome"},
 		&cli.StringSliceFlag{Category: category, Name: "after-failed", Usage: "start after these `TASKS` have failed; a cancelled task does not count as failed"},
+		&cli.StringSliceFlag{Category: category, Name: "after-each", Usage: "start each element of an array after the element with the same number in the array `TASK` has succeeded"},
 	}
 }
 

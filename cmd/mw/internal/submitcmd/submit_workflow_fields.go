@@ -22,7 +22,7 @@ var invocationFlags = []string{"detach", "wait-if-full", "follow", "ordered", "t
 // fieldKinds lists the workflow file fields whose value syntax differs from the corresponding flag.
 var fieldKinds = map[string]taskfile.Kind{
 	"env": taskfile.Pairs, "secret": taskfile.Pairs, "need": taskfile.Pairs, "on": taskfile.Pairs,
-	"after": taskfile.Tasks, "after-any": taskfile.Tasks, "after-failed": taskfile.Tasks,
+	"after": taskfile.Tasks, "after-any": taskfile.Tasks, "after-failed": taskfile.Tasks, "after-each": taskfile.Tasks,
 	"each": taskfile.List, "each-from": taskfile.Tasks,
 	"array": taskfile.List, "retry-on": taskfile.List, "fail-on": taskfile.List, // comma-separated in the flag
 	"stdin": taskfile.Text, // The field holds the input text, whereas the --stdin flag is a boolean.

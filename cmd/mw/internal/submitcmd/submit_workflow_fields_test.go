@@ -51,7 +51,8 @@ func TestFlagsRoundTripThroughWorkflowFile(t *testing.T) {
 			"--at", "2999-01-01", "--timeout", "90m", "--expire", "3d", "--retries", "2", "--backoff", "1s..5m", "--retry-on", "1,130-140", "--fail-on", "3", "--grace", "5s",
 			"--shell", "bash", "--export", "NONE", "--on-failure", "mail", "--on-success", "true", "--array", "1-9:2%3", "--max-fails", "4", "echo {} 'a b'",
 		},
-		{"--each", "a,b", "--each", "c", "echo {}"},
+		{"--each", "a,b", "--each", "c", "--after-each", "5", "echo {}"},
+		{"--mem", "1G", "--max-mem", "4G", "--retries", "2", "true"},
 		{"--each-from", "7", "echo {name}"},
 		{"--unique", "u", "--in", "2h", "--at-most-once", "--handler", "resize", `{"width":100}`},
 	} {

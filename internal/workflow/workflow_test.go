@@ -1,0 +1,98 @@
+package workflow
+
+import (
+	"encoding/json"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+func TestItems(t *testing.T) {
+	for result, want := range map[string]string{
+		"":                   "",
+		"null":               "",
+		" [ ] ":              "",
+		"a\r\n\n b c\n":      `"a" " b c"`,
+		`[1,{"a":2},"x"]`:    `1 {"a":2} "x"`,
+		`["truncated", "li`:  "error",
+		"invalid \xff bytes": "error",
+		"a\x00b":             "error",
+	} {
+		items, err := Items([]byte(result))
+		var texts []string
+		for _, item := range items {
+			texts = append(texts, string(item))
+		}
+		if err != nil {
+			texts = []string{"error"}
+		}
+		if got := strings.Join(texts, " "); got != want {
+			t.Errorf("Items(%q) = %s, want %s", result, got, want)
+		}
+	}
+}
+
+func FuzzItems(f *testing.F) {
+	f.Add([]byte("a\nb"))
+	f.Add([]byte(`[1, {"a": "b"}]`))
+	f.Fuzz(func(t *testing.T, result []byte) {
+		items, _ := Items(result)
+		if i := slices.IndexFunc(items, func(item json.RawMessage) bool { return !json.Valid(item) }); i >= 0 {
+			t.Errorf("item %d is not JSON: %q", i, items[i])
+		}
+	})
+}
+
+func FuzzParseManifest(f *testing.F) {
+	f.Add(NewManifest([]task.ID{task.Seq(3).TaskID(), task.Seq(4).TaskID()}, []task.ID{task.Seq(1).TaskID()}).Encode())
+	f.Add([]byte(`{"own":"0-4294967295"}`))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		m, err := ParseManifest(data)
+		if err != nil {
+			return
+		}
+		again, err := ParseManifest(m.Encode())
+		if err != nil || !slices.Equal(again.IDs(), m.IDs()) {
+			t.Errorf("%q does not survive a round trip: %v", data, err)
+		}
+	})
+}
+
+// Counterparts agrees with looking up each element by its number.
+func TestCounterpartsMatchByNumber(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	statuses := []task.Status{"", task.StatusDone, task.StatusFailed}
+	shape := func() task.Array {
+		return task.Array{Count: 1 + random.IntN(12), First: random.IntN(6), Step: random.IntN(4)}
+	}
+	for range 5000 {
+		dependent, source, whole := shape(), shape(), statuses[random.IntN(3)]
+		var spans []Decision
+		byNumber := make(map[int]task.Status)
+		for first := random.IntN(2); first < source.Count; first += random.IntN(2) {
+			s := Decision{array.Range{First: first, Last: min(first+random.IntN(4), source.Count-1)}, statuses[random.IntN(3)]}
+			for spans = append(spans, s); first <= s.Last; first++ {
+				byNumber[source.Number(first)] = s.Status
+			}
+		}
+		got := make([]task.Status, dependent.Count)
+		for _, d := range Counterparts(dependent, source, spans, whole) {
+			for p := d.First; p <= d.Last; p++ {
+				got[p] = d.Status
+			}
+		}
+		for p := range got {
+			want, exists := byNumber[dependent.Number(p)]
+			if !exists {
+				want = whole
+			}
+			if got[p] != want {
+				t.Fatalf("%+v after %+v with %v: position %d is %q, want %q", dependent, source, spans, p, got[p], want)
+			}
+		}
+	}
+}
