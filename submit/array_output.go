@@ -75,6 +75,8 @@ func (a *Array) fetchElements(ctx context.Context, some []array.Range, query str
 		if err != nil {
 			failed = append(failed, err)
 		}
+		remote, err := a.remoteFailures(ctx, all.Range, query == "", false)
+		streams, failed = append(streams, remote...), append(failed, err)
 		for _, s := range streams {
 			s.recordsOnly = query != ""
 			s.advance()
@@ -430,11 +432,13 @@ func (a *Array) lastFailures(ctx context.Context, progress *array.Progress) (map
 	last := make(map[int]Element)
 	sources, err := a.outputSources(ctx)
 	n, ok := a.id.Seq()
-	if err != nil || !ok || len(sources) == 0 {
+	if err != nil || !ok {
 		return last, err
 	}
 	all := array.Unit{Task: n, Range: array.Range{Last: a.Spec.Array.Count - 1}}
-	streams, err := a.openStreams(ctx, sources, output.FailuresPath(all, max(minSampled, maxSampled/len(sources))))
+	streams, err := a.openStreams(ctx, sources, output.FailuresPath(all, max(minSampled, maxSampled/max(1, len(sources)))))
+	remote, remoteErr := a.remoteFailures(ctx, all.Range, false, true)
+	streams, err = append(streams, remote...), errors.Join(err, remoteErr)
 	for _, s := range streams {
 		s.recordsOnly = true
 		for s.advance(); s.more; s.advance() {

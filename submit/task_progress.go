@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"strconv"
 	"strings"
@@ -79,6 +80,18 @@ func (a *progressCache) fill(ctx context.Context, assignments map[task.ID]assign
 	var mu sync.Mutex // protects the cache's maps
 	var queries errgroup.Group
 	queries.SetLimit(readsInFlight)
+	var remote map[progressKey]task.Progress
+	for instance, at := range ask {
+		if at.Serves() {
+			continue
+		}
+		if remote == nil {
+			remote, _ = a.c.remoteProgress(ctx)
+			maps.Copy(a.reports, remote)
+		}
+		a.queried[instance] = true
+		delete(ask, instance)
+	}
 	for instance, at := range ask {
 		queries.Go(func() error {
 			all, err := a.c.askProgress(ctx, at)
@@ -132,6 +145,12 @@ func (h *Handle) Progress(ctx context.Context) (task.Progress, error) {
 	if err != nil {
 		return task.Progress{}, err
 	}
+	if at.instance != "" && !at.Serves() {
+		remote, err := h.c.remoteProgress(ctx)
+		if p, ok := remote[progressKey{at.instance, h.id}]; ok && p.Attempt == at.attempt || err != nil {
+			return p, err
+		}
+	}
 	if !at.Serves() || !at.reports {
 		return task.Progress{}, fmt.Errorf("%s: %w", h.id, ErrNoProgress)
 	}
@@ -184,6 +203,13 @@ func (a *Array) RunningElements(ctx context.Context) (map[int]RunningElement, er
 	ctx, cancel := context.WithTimeout(ctx, progressTimeout)
 	defer cancel()
 	running := make(map[int]RunningElement)
+	remote, _ := a.c.remoteProgress(ctx)
+	for key, p := range remote {
+		position, isElement := strings.CutPrefix(string(p.Task), string(a.id)+".")
+		if n, err := strconv.Atoi(position); isElement && err == nil {
+			running[n] = RunningElement{key.instance, p}
+		}
+	}
 	var mu sync.Mutex // protects running
 	var queries errgroup.Group
 	queries.SetLimit(readsInFlight)

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/lease"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
@@ -145,7 +146,7 @@ type assignment struct {
 	elements   int    // number of running elements, if the task is an array
 
 	// progressAt is the worker's endpoint for progress reports. It is nil if no task on the worker
-	// has reported progress. Only readRunning sets it.
+	// has reported progress, and serves nothing for a remote worker. Only readRunning sets it.
 	progressAt *output.Place
 }
 
@@ -238,7 +239,7 @@ func readRunningUnits(ctx context.Context, s *coordinator.Session) (map[task.ID]
 			mu.Lock()
 			defer mu.Unlock()
 			slots[instance] = reg.Slots - reg.Stopping
-			if at := output.PlaceOf(reg); reg.Reports && at.Serves() {
+			if at := output.PlaceOf(reg); reg.Reports && at.Serves() || slices.Contains(reg.Knows, lease.Remote) {
 				endpoints[instance] = &at
 			}
 			return err

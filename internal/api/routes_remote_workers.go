@@ -115,6 +115,23 @@ type Job struct {
 	ScheduledAt    time.Time         `json:"scheduled_at,omitzero"`
 	Timeout        float64           `json:"timeout,omitempty" doc:"The time limit in seconds, from the job's start."`
 	ExpiresIn      float64           `json:"expires_in,omitempty" doc:"The seconds until the task expires, from this response."`
+
+	Index *int               `json:"index,omitempty" doc:"The element's number, if the task is a job array."`
+	After []DependencyResult `json:"after,omitempty" doc:"The results of the task's dependencies."`
+}
+
+// A DependencyResult is the result of one dependency of a job.
+type DependencyResult struct {
+	Task     task.ID            `json:"task"`
+	Name     string             `json:"name,omitempty" doc:"The name of the step or task."`
+	Result   task.Tail          `json:"result,omitempty"`
+	Elements []JobElementResult `json:"elements,omitempty" doc:"The elements of an array that have a result, in order."`
+}
+
+// A JobElementResult is the result of one element of a dependency.
+type JobElementResult struct {
+	Index  int       `json:"index"`
+	Result task.Tail `json:"result"`
 }
 
 // Reports holds the outcomes of jobs.

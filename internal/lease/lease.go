@@ -13,6 +13,13 @@ const (
 
 	// Capability is the capability of masters that expire leases.
 	Capability = "leases"
+
+	// Remote is the capability by which masters and clients recognize a remote worker. No task requires it.
+	Remote = "remote"
+
+	// FailurePrefix starts the names of an array's children that record why an element failed on a
+	// remote worker. The element's position follows.
+	FailurePrefix = "failure-"
 )
 
 // These are the bounds and the default of a lease's time to live.

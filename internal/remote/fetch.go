@@ -9,6 +9,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 )
 
 const (
@@ -86,7 +87,7 @@ func compare(jobs []*job, held []jobID, stopping map[string]bool) (fresh []*job,
 	for _, id := range held {
 		reason := "revoked"
 		if j := byTask[id.task]; j != nil && j.matches(id) {
-			if isHeld[j] = true; !j.cancelled {
+			if isHeld[j] = true; !j.mustStop() {
 				continue
 			}
 			reason = "cancelled"
@@ -96,7 +97,7 @@ func compare(jobs []*job, held []jobID, stopping map[string]bool) (fresh []*job,
 		}
 	}
 	for _, j := range jobs {
-		if _, isTask := j.task.Seq(); isTask && !isHeld[j] {
+		if _, isTask := j.task.Seq(); (isTask || j.element != nil) && !isHeld[j] {
 			fresh = append(fresh, j)
 		}
 	}
@@ -109,7 +110,7 @@ func (w *Worker) deliver(ctx context.Context, fresh []*job, held, limit int, out
 	var finished []*report
 	size, isolated := 0, false
 	for _, j := range fresh {
-		if j.cancelled {
+		if j.mustStop() {
 			finished = append(finished, &report{job: j})
 			continue
 		}
@@ -117,7 +118,8 @@ func (w *Worker) deliver(ctx context.Context, fresh []*job, held, limit int, out
 			surplus = append(surplus, j)
 			continue
 		}
-		if err := w.load(ctx, j); err != nil {
+		resultBytes, err := w.loadInputs(ctx, j)
+		if err != nil {
 			return nil, err
 		}
 		now := j.stat.Ctime // the latest known server time
@@ -134,13 +136,13 @@ func (w *Worker) deliver(ctx context.Context, fresh []*job, held, limit int, out
 			if err != nil {
 				return nil, err
 			}
-			finished = append(finished, r)
+			finished, j.after = append(finished, r), nil
 			continue
 		}
-		if j.assigned.Marked() || j.spec.AtMostOnce {
+		if j.assigned.Marked() || j.spec.AtMostOnce || j.spec.Timeout > 0 {
 			// The job counts as started from now on, so it must not wait for a slot.
 			if busy := held + len(out.Jobs); busy >= w.registration.Slots || j.assigned.Suspect() && busy > 0 {
-				surplus = append(surplus, j)
+				surplus, j.after = append(surplus, j), nil
 				continue
 			}
 			if err := w.markStarted(ctx, j); coordinator.IsOutdated(err) {
@@ -150,28 +152,47 @@ func (w *Worker) deliver(ctx context.Context, fresh []*job, held, limit int, out
 			}
 			isolated = j.assigned.Suspect()
 		}
-		size += j.size()
+		size += j.size() + resultBytes
 		out.Jobs = append(out.Jobs, w.describe(j, now))
 	}
 	_, err = w.commit(ctx, finished)
 	return surplus, err
 }
 
+// loadInputs loads a job with its value and the results of its dependencies. It returns the results' size.
+func (w *Worker) loadInputs(ctx context.Context, j *job) (size int, err error) {
+	if err = w.load(ctx, j); err == nil && j.fault == nil && j.element != nil {
+		err = w.loadValue(ctx, j)
+	}
+	if err != nil || j.fault != nil {
+		return 0, err
+	}
+	return w.loadResults(ctx, j)
+}
+
 // markStarted writes the start time that the master needs if the worker dies; see [task.Assignment].
 func (w *Worker) markStarted(ctx context.Context, j *job) error {
 	j.assigned.Started, j.assigned.Alone = time.Now().UnixMilli(), j.assigned.Suspect()
+	data := j.assigned.Encode()
+	if e := j.element; e != nil {
+		e.owed.Begun = e.position + 1
+		data = array.Assignment{Assignment: j.assigned, Owed: e.owed}.Encode()
+	}
 	_, err := w.s.Commit(ctx,
 		coordinator.CheckOp(task.WorkerPath(w.instance), coordinator.AnyVersion),
-		coordinator.SetOp(w.path(j), j.assigned.Encode(), j.stat.Version))
+		coordinator.SetOp(w.path(j), data, j.stat.Version))
 	return err
 }
 
 func (w *Worker) describe(j *job, now time.Time) api.Job {
 	s := &j.spec
 	out := api.Job{
-		ID: j.String(), Task: j.task, Attempt: j.attempt, Fence: j.fence, IdempotencyKey: attempts.IdempotencyKey(attempts.TreeID(w.tasks), j.task, s.Key),
+		ID: j.String(), Task: j.id(), After: j.after, Attempt: j.attempt, Fence: j.fence, IdempotencyKey: attempts.IdempotencyKey(attempts.TreeID(w.tasks), j.runID(), s.Key),
 		Handler: s.Handler, Payload: s.Payload, Name: s.Name, Queue: s.QueueName(), Owner: s.Owner, Env: s.Env, Secrets: j.secrets,
 		ScheduledAt: s.ScheduledAt, Timeout: time.Duration(s.Timeout).Seconds(),
+	}
+	if j.element != nil {
+		out.Index = new(s.Array.Number(j.element.position))
 	}
 	if !j.expires.IsZero() {
 		out.ExpiresIn = j.expires.Sub(now).Seconds()

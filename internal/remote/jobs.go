@@ -12,9 +12,11 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/internal/mask"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 )
 
 // A jobID identifies one assignment. It includes the attempt's number, which a cancelled assignment
@@ -33,7 +35,8 @@ func parseJobID(text string) (id jobID, err error) {
 	id.task = task.ID(name)
 	id.attempt, _ = strconv.Atoi(attempt)
 	id.fence, _ = strconv.ParseInt(fence, 10, 64)
-	if _, ok := id.task.Seq(); !ok || id.attempt < 1 || id.attempt > task.MaxAttempts || id.String() != text {
+	_, isMarker, isUnit := array.ParseUnit(name)
+	if _, ok := id.task.Seq(); !ok && !isUnit || isMarker || id.attempt < 1 || id.attempt > task.MaxAttempts || id.String() != text {
 		return id, invalidf("%.80q is not a job ID; use the id of a fetched job", text)
 	}
 	return id, nil
@@ -45,12 +48,16 @@ type job struct {
 	assigned  task.Assignment
 	stat      coordinator.Stat // of the assignment
 	cancelled bool             // the assignment is a cancel marker, whose zxid is not the job's fence
+	element   *element         // nil unless the task is an array
 
 	// These fields are set by Worker.load.
+	owner   string // the verified owner, if the task has secrets
 	spec    task.Spec
 	fault   error     // why the task cannot run
 	expires time.Time // in server time; zero if the task does not expire
 	secrets map[string]string
+
+	after []api.DependencyResult // set by Worker.loadResults
 }
 
 // newMask returns a masker for the job's secrets. The job does not keep it, because a masker can take
@@ -91,6 +98,10 @@ func (w *Worker) readJobs(ctx context.Context, names []string) ([]*job, error) {
 		name, cancelled := task.CutCancel(names[i])
 		a := task.ParseAssignment(got.Bytes)
 		jobs[i] = &job{jobID: jobID{task.ID(name), a.Attempt, got.Stat.Czxid}, assigned: a, stat: got.Stat, cancelled: cancelled}
+		if u, _, ok := array.ParseUnit(name); ok {
+			jobs[i].element = newElement(u, array.ParseAssignment(got.Bytes).Owed)
+			jobs[i].attempt = jobs[i].element.letter.Charged() + 1
+		}
 	}
 	return jobs, nil
 }
@@ -116,7 +127,7 @@ func (w *Worker) listJobs(ctx context.Context) ([]*job, error) {
 	}
 	jobs = slices.DeleteFunc(jobs, func(j *job) bool { return j == nil })
 	slices.SortFunc(jobs, func(a, b *job) int { return cmp.Or(cmp.Compare(a.fence, b.fence), task.CompareIDs(a.task, b.task)) })
-	return jobs, nil
+	return w.applyCancellations(ctx, jobs)
 }
 
 // findJobs loads the jobs with the given IDs. It returns nil in place of each stale or repeated job.
@@ -152,16 +163,19 @@ func (w *Worker) findJobs(ctx context.Context, texts []string) (jobs []*job, err
 
 // matches reports whether the assignment is the one for which the ID was issued.
 func (j *job) matches(id jobID) bool {
+	if j.element != nil {
+		return j.jobID == id && !j.cancelled
+	}
 	return j.task == id.task && (j.cancelled || j.fence == id.fence) && (j.assigned.Attempt == 0 || j.assigned.Attempt == id.attempt)
 }
 
 // load reads a job's spec and secrets. A typical job needs no read.
 func (w *Worker) load(ctx context.Context, j *job) error {
 	if j.assigned.Spec != "" {
-		j.spec, j.fault = attempts.ParseSpec([]byte(j.assigned.Spec), false, capabilities)
+		j.spec, j.fault = attempts.ParseSpec([]byte(j.assigned.Spec), j.element != nil, capabilities)
 	}
 	if j.assigned.Spec == "" || j.spec.Expire > 0 {
-		data, stat, err := w.s.Get(ctx, task.Path(j.task))
+		data, stat, err := w.s.Get(ctx, task.Path(j.id()))
 		if errors.Is(err, coordinator.ErrNoNode) {
 			j.fault = errors.New("the task was deleted")
 			return nil
@@ -169,7 +183,7 @@ func (w *Worker) load(ctx context.Context, j *job) error {
 		if err != nil {
 			return err
 		}
-		if j.spec, j.fault = attempts.ParseSpec(data, false, capabilities); j.spec.Expire > 0 {
+		if j.spec, j.fault = attempts.ParseSpec(data, j.element != nil, capabilities); j.spec.Expire > 0 {
 			j.expires = j.spec.Expires(stat.Ctime)
 		}
 	}
@@ -188,6 +202,7 @@ func (w *Worker) load(ctx context.Context, j *job) error {
 	}
 	owner, err := attempts.VerifyOwner(ctx, w.s, &w.sealKey, j.spec)
 	if err == nil {
+		j.owner = owner
 		j.secrets, err = attempts.ReadSecrets(ctx, w.s, owner, j.spec)
 	}
 	if _, refused := errors.AsType[attempts.Refusal](err); refused {

@@ -23,7 +23,7 @@ import (
 )
 
 // capabilities lists what remote workers support. The master assigns them no task that requires more.
-var capabilities = []string{"requires", "queue", "retry", "once", "expire", "held", "held_with", "needs", "at", "hooks", task.WordDrain, secret.Capability}
+var capabilities = []string{"requires", "queue", "retry", "once", "expire", "held", "held_with", "needs", "at", "hooks", "after", task.WordArray, task.WordDrain, secret.Capability, lease.Remote}
 
 const (
 	maxSlots        = 10_000
@@ -166,6 +166,9 @@ func (w *Worker) Heartbeat(ctx context.Context, in api.Heartbeat) (out api.Drain
 	if err != nil {
 		return out, expiredIfMissing(err)
 	}
+	if err := w.enforceTimeouts(ctx, results[0].Stat.Mtime); err != nil {
+		return out, err
+	}
 	data, stat, err := w.s.Get(ctx, task.AssignmentsPath(w.instance))
 	drain := task.ParseDrain(data)
 	if out.Draining = drain.Draining; drain.Draining && drain.HandBack > 0 {
@@ -186,7 +189,7 @@ func (w *Worker) encodeProgress(ctx context.Context, in []api.JobProgress) (json
 	for i, j := range jobs {
 		if j != nil && j.fault == nil {
 			p := task.NewProgress(in[i].Part, j.newMask().Excerpt(in[i].Text))
-			p.Task, p.Attempt, p.At = j.task, j.attempt, time.Now().UTC()
+			p.Task, p.Attempt, p.At = j.runID(), j.attempt, time.Now().UTC()
 			all = append(all, p)
 		}
 	}

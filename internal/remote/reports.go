@@ -13,13 +13,15 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/guard"
 )
 
 const (
-	exitCannotRun  = 126
-	maxErrorText   = 2 << 10
-	maxSkipNumbers = 64 // sequence numbers that are skipped to create one hook
+	exitCannotRun    = 126
+	maxArrayChildren = 1000 // an array with this many children gets no more failure records
+	maxErrorText     = 2 << 10
+	maxSkipNumbers   = 64 // sequence numbers that are skipped to create one hook
 )
 
 var outcomes = []string{"done", "failed", "snoozed", "timed_out", "expired", "cancelled", "interrupted", "returned"}
@@ -30,8 +32,9 @@ type report struct {
 	record *task.Attempt // nil if the job has not started
 	status task.Status   // empty if the task runs again
 
-	hasStatus bool // the task's status exists already
-	skip      int  // the sequence numbers to skip before the hook
+	storeFailure bool // the record of a failed element gets a znode
+	hasStatus    bool // the task's status exists already
+	skip         int  // the sequence numbers to skip before the hook
 }
 
 // handBack returns the reports that return unstarted jobs to the master.
@@ -87,6 +90,9 @@ func (j *job) newRecord(in api.JobReport) task.Attempt {
 	case len(r.Result) > task.MaxResult:
 		r.Error = fmt.Sprintf("the result is %d bytes, over the limit of %d; store the data elsewhere and return its location", len(r.Result), task.MaxResult)
 		r.Outcome, r.Exit, r.Result = task.OutcomeFailed, 1, nil
+	case j.element != nil && len(r.Result) > array.MaxResult:
+		r.Error = fmt.Sprintf("the result is over the limit of %d bytes for an array element on a remote worker; store the data elsewhere and return its location", array.MaxResult)
+		r.Outcome, r.Exit, r.Result = task.OutcomeFailed, 1, nil
 	case in.Outcome == "snoozed":
 		delay := max(time.Duration(in.RetryAfter), time.Millisecond)
 		r.Outcome, r.Exit, r.Again, r.Error = task.OutcomeFailed, task.ExitAgain, task.Duration(delay), fmt.Sprintf("snoozed for %v", delay)
@@ -104,7 +110,9 @@ func (j *job) newRecord(in api.JobReport) task.Attempt {
 // conclude completes an attempt record, and applies the task's retry policy.
 func (w *Worker) conclude(ctx context.Context, j *job, record task.Attempt, took time.Duration) (*report, error) {
 	charged := 0
-	if j.spec.Retries > 0 && j.attempt > 1 {
+	if j.element != nil {
+		charged = j.element.letter.Charged()
+	} else if j.spec.Retries > 0 && j.attempt > 1 {
 		data, _, err := w.s.Get(ctx, task.AttemptPath(j.task, j.attempt-1))
 		if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
 			return nil, err
@@ -114,12 +122,21 @@ func (w *Worker) conclude(ctx context.Context, j *job, record task.Attempt, took
 	record.Worker, record.Deaths, record.Ended = w.instance, j.assigned.Lost, time.Now().UTC()
 	record.Started, record.Error = record.Ended.Add(-took), record.Error[:min(len(record.Error), maxErrorText)]
 	record, status := j.spec.Conclude(record, max(j.attempt-j.assigned.Declined, charged+1), charged, rand.Float64())
-	return &report{job: j, record: &record, status: status}, nil
+	r := &report{job: j, record: &record, status: status}
+	if j.element != nil && status.IsFailure() {
+		stat, _, err := w.s.Exists(ctx, task.Path(j.id()))
+		r.storeFailure = stat.NumChildren < maxArrayChildren
+		return r, err
+	}
+	return r, nil
 }
 
 // ops returns a report's operations. The first deletes the assignment, which fences the others.
 func (w *Worker) ops(r *report) []coordinator.Op {
 	ops := []coordinator.Op{coordinator.DeleteOp(w.path(r.job), coordinator.AnyVersion)}
+	if r.element != nil {
+		return append(ops, w.elementOps(r)...)
+	}
 	status, number, record := r.status, 0, task.Attempt{}
 	if r.record != nil {
 		number, record = r.attempt, *r.record
@@ -181,6 +198,10 @@ func (w *Worker) commit(ctx context.Context, todo []*report) (stale []string, er
 func (w *Worker) amend(ctx context.Context, r *report, path string, cause error) (retry bool, err error) {
 	missing, exists := errors.Is(cause, coordinator.ErrNoNode), errors.Is(cause, coordinator.ErrNodeExists)
 	switch {
+	case missing && r.element != nil && path == w.path(r.job):
+		return false, nil
+	case exists && r.storeFailure:
+		r.storeFailure = false
 	case missing && path == w.path(r.job):
 		retry, r.cancelled = !r.cancelled, true // A cancellation renames the assignment.
 		return retry, nil

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/internal/lease"
 	"github.com/mwqueue/mw/master/arrays"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -35,7 +36,8 @@ func (p *planner) assignElements(u Unit, r *record, i int) {
 		return
 	}
 	most := c.maxStarts()
-	if p.capacities[i].isTrial(c) {
+	// A remote worker runs one element per assignment.
+	if p.capacities[i].isTrial(c) || slices.Contains(p.capacities[i].reg.Knows, lease.Remote) {
 		most = min(most, 1)
 	}
 	next, ok := a.Next(most, p.slotsFor(c, a.maxRanges))
