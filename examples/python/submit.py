@@ -20,6 +20,13 @@ from kazoo.exceptions import ConnectionLoss, NoNodeError, SessionExpiredError
 # Maps spec fields that must not be ignored to the capability that the spec lists under "requires".
 REQUIRES = {"retries": "retry", "queue": "queue", "needs": "needs", "after": "after", "expire": "expire"}
 
+# The spec fields that submit accepts as options.
+OPTIONS = {*REQUIRES, "name", "env", "dir", "timeout", "grace", "owner", "priority", "on", "held", "at", "delay", "backoff",
+           "retry_on", "fail_on", "at_most_once", "secrets", "on_success", "on_failure", "requires"}
+
+# A server closes the connection if a request exceeds 1 MiB, which looks like a network failure.
+MAX_SPEC_BYTES = 1_000_000
+
 
 class TaskFailed(Exception):
     """The task finished without succeeding."""
@@ -37,15 +44,22 @@ def submit(zk, handler, args, **options):
 
     Options are additional spec fields, such as timeout=60 or retries=3.
     """
+    if "key" in options:
+        raise TypeError('this client does not support your own idempotency keys; use "mw submit --key" or the HTTP API')
+    if unknown := sorted(options.keys() - OPTIONS):
+        raise TypeError(f"unknown option {unknown[0]!r}; the options are {', '.join(sorted(OPTIONS))}")
     key = str(uuid.uuid4())
     requires = [word for field, word in REQUIRES.items() if field in options]
     spec = {"handler": handler, "payload": args, "key": key, "requires": requires, **options}
+    data = json.dumps(spec).encode()
+    if len(data) > MAX_SPEC_BYTES:
+        raise ValueError(f"the task has {len(data)} bytes, the limit is {MAX_SPEC_BYTES}; store the data elsewhere and pass a reference")
     while True:
         keys = zk.retry(zk.get, "/keys")[1]
         newest = zk.retry(zk.get, "/tasks")[1].pzxid
         create = zk.transaction()
         create.check("/keys", keys.version)
-        create.create("/tasks/task-", json.dumps(spec).encode(), sequence=True)
+        create.create("/tasks/task-", data, sequence=True)
         try:
             checked, created = create.commit()
         except (ConnectionLoss, SessionExpiredError):  # the outcome is unknown
@@ -72,8 +86,20 @@ def wait(zk, task):
     """Wait until the task has finished, and return its result."""
     status, last = final_state(zk, task)
     if status != "done":
-        raise TaskFailed(f"{task} is {status}: {last.get('error', 'no error is known')}")
+        raise TaskFailed(f"{task} is {status}: {failure(last)}")
     return json.loads(text(last.get("result", "null")))
+
+
+def failure(attempt):
+    """Describe why an attempt failed. A handler program leaves only its exit code and its stderr."""
+    if not attempt:
+        return "no attempt was recorded"
+    if attempt.get("error"):
+        return attempt["error"]
+    stderr = text(attempt.get("stderr", ""))
+    if isinstance(stderr, bytes):
+        stderr = stderr.decode(errors="replace")
+    return f"exit code {attempt.get('exit', 0)}\n{stderr}".rstrip()
 
 
 def final_state(zk, task):
