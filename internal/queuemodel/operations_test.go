@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/retries"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -28,6 +29,7 @@ var operations = []struct {
 	{2, (*world).retryRuns},
 	{6, (*world).retryElements},
 	{2, (*world).retryByName},
+	{2, (*world).resume},
 	{1, (*world).resubmit},
 	{2, (*world).pause},
 	{1, (*world).failOver},
@@ -244,6 +246,21 @@ func (w *world) retryByName(j *job) {
 			w.violation("a retry by filter repeats completed elements: %s has completed %v, and %s runs %v", of, done.Ranges, as, again)
 		}
 	})
+}
+
+// resume is "mw resume ID". It may also create runs of the job's dependents.
+func (w *world) resume(j *job) {
+	run := pick(w, j.runs)
+	w.logf("resume %s", run.Short())
+	reruns, err := w.queue.Resume(w.ctx, run, retries.Changes{})
+	for _, r := range reruns {
+		w.addRun(w.jobs[slices.IndexFunc(w.jobs, func(j *job) bool { return slices.Contains(j.runs, r.Of) })], r.As.ID)
+	}
+	if errors.Is(err, submit.ErrSucceeded) {
+		w.requireSuccess(j, "there is nothing to resume")
+	} else {
+		w.accepted(err)
+	}
 }
 
 // retry retries tasks, and passes each new run to the check function, which may be nil. It returns the
