@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -243,6 +244,9 @@ func runWorker(ctx context.Context, at coordinator.Config, exit func(), name, di
 		Handlers: map[string]worker.Handler{
 			"succeed": func(context.Context, worker.Task) ([]byte, error) { return nil, nil },
 			"list":    func(_ context.Context, t worker.Task) ([]byte, error) { return nil, t.SetResult([]byte("[1, 2]")) },
+			"take a second": func(ctx context.Context, _ worker.Task) ([]byte, error) {
+				return nil, ctxtime.Sleep(ctx, time.Second)
+			},
 			"try twice": func(ctx context.Context, t worker.Task) ([]byte, error) {
 				worker.Report(ctx, 0.5, "")        // makes the worker update its registration
 				time.Sleep(100 * time.Millisecond) // makes the worker report an element while the next one runs

@@ -156,6 +156,7 @@ var scenarioSteps = []struct {
 	{"a client submits a workflow with a fan-out", submitWorkflow},
 	{"the master creates the steps of a workflow", submitPlan},
 	{"a workflow is cancelled", cancelWorkflow},
+	{"a workflow with an element-wise dependency is resumed", resumeWorkflow},
 	{"a finished task runs its hook", func(ctx context.Context, _ *scenario, c *submit.Client) error {
 		return submitWithHook(ctx, c, task.Spec{Key: "hooked", Handler: "succeed", OnSuccess: &task.Spec{Handler: "succeed"}}, task.StatusDone)
 	}},

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/mwqueue/mw/internal/retries"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -50,12 +51,37 @@ func cancelWorkflow(ctx context.Context, _ *scenario, c *submit.Client) error {
 	return expectSteps(ctx, c, w, "endless", 2, task.StatusCancelled)
 }
 
+// resumeWorkflow resumes a workflow in which an array has timed out, with a longer timeout.
+func resumeWorkflow(ctx context.Context, _ *scenario, c *submit.Client) error {
+	slow := task.Spec{Handler: "take a second", Timeout: task.Duration(time.Millisecond), Array: &task.Array{Count: 1}}
+	w, _, err := c.SubmitWorkflow(ctx, task.Spec{Key: "resumed", Workflow: &task.Workflow{Plan: []task.Step{
+		{Name: "first", Spec: task.Spec{Name: "once", Handler: "succeed"}},
+		{Name: "slow", Spec: slow, After: []task.StepAfter{{Step: 0}}},
+		{Name: "last", Spec: task.Spec{Handler: "succeed", Array: slow.Array}, After: []task.StepAfter{{Step: 1, Each: task.EachElement}}},
+	}}})
+	if err == nil {
+		err = expectStatus(ctx, w, task.StatusFailed)
+	}
+	// A client that has crashed may have left a run. That run is cancelled if it is incomplete.
+	for err == nil || errors.Is(err, submit.ErrNotEnded) {
+		if _, err = c.ResumeWorkflow(ctx, w.ID(), retries.Changes{Timeout: new(task.Duration(time.Hour))}); errors.Is(err, submit.ErrSucceeded) {
+			return expectTasks(ctx, c, "once", 1, task.StatusDone)
+		}
+		time.Sleep(5 * time.Second)
+	}
+	return err
+}
+
 // expectSteps checks that a workflow ends with the given status, and that exactly n tasks have the
 // given name, each with the same status.
 func expectSteps(ctx context.Context, c *submit.Client, w *submit.Handle, name string, n int, want task.Status) error {
 	if err := expectStatus(ctx, w, want); err != nil {
 		return err
 	}
+	return expectTasks(ctx, c, name, n, want)
+}
+
+func expectTasks(ctx context.Context, c *submit.Client, name string, n int, want task.Status) error {
 	for t, err := range c.All(ctx, submit.Query{Name: name}) {
 		if n--; err != nil || t.State != string(want) {
 			return errors.Join(err, fmt.Errorf("step %s is %s, want %s", t.Spec.Step, t.State, want))
