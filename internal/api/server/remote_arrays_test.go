@@ -92,3 +92,17 @@ func TestLongRemoteProgressTimeoutAndDependency(t *testing.T) {
 	w.settle(j, "timed_out")
 	f.expect(200, j.ID, "worker", w.route("reports"), reportOf(j, `"outcome":"done"`))
 }
+
+func TestLongRemoteHookAndExpiry(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	w := f.register(`{"name":"r","handlers":["remote"],"ttl":"1h"}`)
+	f.submit("alice", `{"handler":"remote","expire":"1h","on-failure":"true"}`)
+	j := w.next()
+	if j.ExpiresIn <= 0 || j.ExpiresIn > 3600 {
+		t.Errorf("the job expires in %v s, want at most an hour", j.ExpiresIn)
+	}
+	w.report(j, `"outcome":"expired"`)
+	w.ended(j, "expired")
+	f.expect(200, "on-failure of "+j.Task.Short(), "alice", "GET /v1/tasks/1", "")
+}
