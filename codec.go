@@ -8,7 +8,8 @@ import (
 )
 
 // MaxResult is the maximum size of an encoded result, in bytes. The limit for an [Array] element is
-// 1 KiB. Store larger results elsewhere and return a reference to them.
+// 1 KiB. If the cluster has a blob store, both limits are 64 MiB. Store larger results elsewhere and
+// return a reference to them.
 const MaxResult = task.MaxResult
 
 // A Codec encodes and decodes arguments and results. It must be safe for concurrent use. See

@@ -118,6 +118,9 @@ func newAttempt(kind string, t worker.Task) *attempt {
 		a.info.ID += "." + strconv.Itoa(t.Index)
 		a.maxResult = array.MaxResult
 	}
+	if limit := t.ResultLimit(); limit > MaxResult { // the cluster has a blob store
+		a.maxResult = limit
+	}
 	return a
 }
 

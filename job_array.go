@@ -131,7 +131,7 @@ func (a *Array[A, R]) result(r submit.Row) (result R, err error) {
 	last := task.Attempt{Result: r.Result}
 	if r.Record != nil {
 		last = *r.Record
-		last.Result = r.Result
+		last.Result, last.ResultBytes = r.Result, 0
 	}
 	id := a.ID() + "." + strconv.Itoa(a.array.Spec.Array.Number(r.Position))
 	if r.Status != task.StatusDone {

@@ -88,7 +88,10 @@ func (t *Task[A, R]) Wait(ctx context.Context) (result R, err error) {
 			Message: r.Last.Error, Stack: string(r.Last.Stderr),
 		}
 	}
-	if err := decodeResult(t.kind.codec, r.Last, &result); err != nil {
+	if r.Last, err = t.handle.LoadResult(ctx, r.Last); err == nil {
+		err = decodeResult(t.kind.codec, r.Last, &result)
+	}
+	if err != nil {
 		return result, fmt.Errorf("mw: %s %s: %w", t.kind.name, t.ID(), err)
 	}
 	return result, nil

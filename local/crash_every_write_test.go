@@ -79,6 +79,9 @@ func TestCrashAtEveryWrite(t *testing.T) {
 // leaving it out.
 var uncoveredWrites = map[string]string{
 	"client create /locks": "package coordinator tests locks and groups under faults", "client delete /locks": "see /locks",
+	"master set /blobstore": "the blob store's znodes change no task", "master create /blobstore": "see /blobstore", "master delete /blobstore": "see /blobstore",
+	"master create /blobstore/*": "see /blobstore", "master delete /blobstore/*": "see /blobstore", "master set /blobstore/servers/*": "see /blobstore",
+	"client create /blobstore/pins": "see /blobstore", "master delete /blobstore/pins": "see /blobstore", "client set /blobstore/pins/*": "see /blobstore",
 	"client create /groups": "see /locks", "client delete /groups": "see /locks",
 	"master create /private-secrets": "idempotent writes that change no task, like those to /secrets", "master delete /private-secrets": "no operation deletes an owner's znode",
 	"master create /private-secrets/*": "see /private-secrets", "master delete /private-secrets/*": "see /private-secrets", "master set /private-secrets/*/*": "see /private-secrets",

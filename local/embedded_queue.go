@@ -43,6 +43,9 @@ type Config struct {
 	Handlers map[string]worker.Handler
 	Guard    []string
 
+	// Store is passed to each master as master.Config.DefaultStore.
+	Store string
+
 	// RetainTasks is passed to each master; see master.Config.
 	RetainTasks int
 
@@ -109,7 +112,7 @@ func (q *Queue) openRoles() error {
 	for i := range q.cfg.Masters {
 		name := fmt.Sprintf("m%d", i+1)
 		log := q.cfg.Log.With().Str("role", "master").Str("member", name).Logger()
-		m, err := master.New(master.Config{Coordinator: q.coordinator(log), RetainTasks: q.cfg.RetainTasks, Log: log})
+		m, err := master.New(master.Config{Coordinator: q.coordinator(log), RetainTasks: q.cfg.RetainTasks, DefaultStore: q.cfg.Store, Log: log})
 		if err != nil {
 			return err
 		}

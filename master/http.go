@@ -13,6 +13,7 @@ import (
 
 	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/httpguard"
+	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/hookhealth"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/master/board"
@@ -121,8 +122,11 @@ func (c *candidate) serveQueries(l *direct.Listener) (stop func()) {
 	mux.HandleFunc("GET "+machine.Path, func(w http.ResponseWriter, _ *http.Request) {
 		_ = json.NewEncoder(w).Encode(machine.Report{Machine: machine.Here(""), Version: c.m.cfg.Version, Key: machine.KeyFileOf(c.m.cfg.KeyFile), Watchers: new(l.Watchers())})
 	})
+	all := http.NewServeMux() // transfers have their own request limit, so that they cannot starve the queries
+	all.Handle("/", httpguard.LimitRequests(maxRequests, mux))
+	all.Handle(blob.URLPrefix, httpguard.LimitRequests(2*maxRequests, c.blobs))
 	server := &http.Server{
-		Handler:           httpguard.LimitRequests(maxRequests, mux),
+		Handler:           all,
 		ReadHeaderTimeout: 5 * time.Second,
 		WriteTimeout:      30 * time.Second,
 		IdleTimeout:       time.Minute,

@@ -190,6 +190,10 @@ type Config struct {
 	// certificate's expiry is logged and exported as a metric.
 	CertFile string
 
+	// DefaultStore is a directory, as an absolute path, that becomes the cluster's blob store unless
+	// "mw store" has configured the store. Default: none.
+	DefaultStore string
+
 	// Version is the program version to display. Default: none.
 	Version string
 

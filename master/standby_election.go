@@ -11,6 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/direct"
+	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 )
@@ -22,6 +23,8 @@ type candidate struct {
 	m *Master
 	s *coordinator.Session
 	b *board.Board
+
+	blobs *blobstore.Service
 
 	direct    task.Direct       // the address at which standbys detect this master's death
 	updates   chan update       // from the watcher; unbuffered
@@ -48,7 +51,7 @@ type readResult struct {
 func (m *Master) campaign(ctx context.Context, s *coordinator.Session) error {
 	following, cancel := context.WithCancel(s.Context())
 	c := &candidate{
-		m: m, s: s,
+		m: m, s: s, blobs: blobstore.NewService(s, m.log),
 		b: board.New(board.Limits{
 			MaxWaiting: m.cfg.MaxWaiting, MaxWaitingBytes: m.cfg.MaxWaitingBytes, NoHistory: m.cfg.history().Age == 0,
 			Retention: m.cfg.Retention, Retain: m.cfg.RetainTasks, RetainBytes: m.cfg.RetainBytes, MaxLost: m.cfg.MaxLost, Knows: task.Words(),
@@ -65,6 +68,12 @@ func (m *Master) campaign(ctx context.Context, s *coordinator.Session) error {
 	if err := s.EnsureTree(ctx); err != nil {
 		return err
 	}
+	if m.cfg.DefaultStore != "" {
+		if err := c.blobs.UseDefault(ctx, m.cfg.DefaultStore); err != nil && ctx.Err() == nil {
+			m.log.Warn().Err(err).Msg("cannot create the blob store")
+		}
+	}
+	c.wg.Go(func() { c.blobs.Run(following, c.direct) })
 	c.wg.Go(func() {
 		f := &watcher{s: s, updates: c.updates, dead: c.awaitWorkerDeath, leads: &c.leads, debouncer: &c.debouncer}
 		f.run(following)

@@ -51,9 +51,9 @@ func (a *Array) Records(ctx context.Context, some []array.Range, read func(Eleme
 	return a.fetchElements(ctx, some, output.OnlyRecords, func(e Element, _, _ io.Reader) error { return read(e) })
 }
 
-// fetchElements implements [Array.Outputs] and [Array.Records]. The query parameter is appended to
-// the request path.
-func (a *Array) fetchElements(ctx context.Context, some []array.Range, query string, read func(e Element, stdout, stderr io.Reader) error) (missing []array.Range, err error) {
+// fetchFromWorkers is like fetchElements, but does not use the blob store. The query parameter is
+// appended to the request path.
+func (a *Array) fetchFromWorkers(ctx context.Context, some []array.Range, query string, read func(e Element, stdout, stderr io.Reader) error) (missing []array.Range, err error) {
 	sources, err := a.outputSources(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("submit: outputs of %s: %w", a.id, err)
@@ -381,6 +381,7 @@ func (a *Array) Failures(ctx context.Context) (f Failures, err error) {
 		return f, nil
 	}
 	last, err := a.lastFailures(ctx, progress)
+	err = errors.Join(err, a.addStoredFailures(ctx, progress, last))
 	ways := make(map[string]*Failure)
 	add := func(way Failure, r array.Range) {
 		key := way.How + "\n" + way.Text

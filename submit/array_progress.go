@@ -1,6 +1,7 @@
 package submit
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -238,11 +239,13 @@ func (a *Array) Rows(ctx context.Context, progress *array.Progress, some []array
 		return err
 	}
 	var callbackErr error // an error from the "read" callback, or from fetching an element's value
+	var loadErr error     // the first error from the blob store
 	row := func(position int, record *task.Attempt) error {
 		r := Row{Position: position, Status: progress.At(position).Status(), Record: record, Result: results.at(position)}
 		switch state := progress.At(position); {
 		case record != nil && state.Matches(*record):
-			r.Result = record.Result
+			loaded, err := a.LoadResult(ctx, *record)
+			r.Result, r.ResultMissing, loadErr = loaded.Result, loaded.ResultBytes > 0, cmp.Or(loadErr, err)
 		default: // a record that does not match describes an earlier attempt
 			r.Record, r.ResultMissing = nil, state.Ran() && len(r.Result) == 0 && !results.complete
 		}
@@ -283,7 +286,7 @@ func (a *Array) Rows(ctx context.Context, progress *array.Progress, some []array
 	if callbackErr := until(math.MaxInt); callbackErr != nil {
 		return callbackErr
 	}
-	if err != nil {
+	if err = errors.Join(err, loadErr); err != nil {
 		err = fmt.Errorf("%w: %w", ErrNoRecords, err)
 	}
 	return err

@@ -90,7 +90,10 @@ func (c *Client) SubmitArray(ctx context.Context, spec task.Spec, e Elements) (*
 	if err := spec.Validate(); err != nil { // validate first, because the array's Count is used below
 		return nil, fmt.Errorf("submit: %w", err)
 	}
-	spec, err := c.seal(ctx, spec, e.Values)
+	spec, err := c.shrink(ctx, spec)
+	if err == nil {
+		spec, err = c.seal(ctx, spec, e.Values)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/backlog"
+	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/seal"
 	"github.com/mwqueue/mw/submit/internal/coalesce"
 	"github.com/mwqueue/mw/submit/output"
@@ -66,6 +67,7 @@ type Client struct {
 	log         zerolog.Logger
 	sessions    *coordinator.Client
 	outputs     output.Fetcher
+	blobs       *blobstore.Client
 	watchSlots  *watchSlots
 	activeWaits atomic.Int64 // number of handles that are watching their tasks
 
@@ -96,6 +98,7 @@ func Open(cfg Config) (*Client, error) {
 		cfg:        cfg,
 		log:        cfg.Log,
 		sessions:   sessions,
+		blobs:      blobstore.NewClient(sessions.Session, cfg.Coordinator.Servers),
 		outputs:    output.Fetcher{HTTP: cfg.HTTP, Sessions: sessions, Servers: cfg.Coordinator.Servers, Log: cfg.Log},
 		watchSlots: newWatchSlots(cfg.MaxWatches),
 		master:     masterClient{servers: cfg.Coordinator.Servers, log: cfg.Log},
@@ -121,6 +124,7 @@ func (c *Client) Connect(ctx context.Context) error {
 // [coordinator.ErrClosed].
 func (c *Client) Close() error {
 	c.outputs.Close()
+	c.blobs.Close()
 	return c.sessions.Close()
 }
 

@@ -46,7 +46,7 @@ func (e *PartialError) Error() string {
 func (e *PartialError) Unwrap() error { return e.Err }
 
 // Output writes the output of a finished task's last attempt to w. The service stores only the
-// tail, so a longer output is fetched from the worker's disk. After a broken connection, Output
+// tail, so a longer output is fetched from the blob store or the worker. After a broken connection, Output
 // waits up to 2 minutes for the worker and resumes. If the worker does not respond at all, Output
 // waits 10 seconds, but only if the task finished within the last minute.
 //
@@ -77,7 +77,9 @@ func (h *Handle) outputFrom(ctx context.Context, r Result, stream Stream, has st
 	var err error
 	if has.at < start {
 		justEnded := time.Since(r.Ended) < time.Minute
-		err = h.c.outputs.Insist(ctx, h.id, out, justEnded, func() error { return h.fetchEnded(ctx, r, output.Path(h.id, r.Attempts, stream), out) })
+		err = h.c.copyOutput(ctx, r.Last, stream, out, func() error {
+			return h.c.outputs.Insist(ctx, h.id, out, justEnded, func() error { return h.fetchEnded(ctx, r, output.Path(h.id, r.Attempts, stream), out) })
+		})
 		if out.Err != nil {
 			return out.Err
 		}
@@ -312,7 +314,7 @@ func (h *Handle) ReadFiles(ctx context.Context, r Result, read func(File, io.Rea
 	return h.files(ctx, r, "", read)
 }
 
-func (h *Handle) files(ctx context.Context, r Result, query string, read func(File, io.Reader) error) error {
+func (h *Handle) filesFromWorker(ctx context.Context, r Result, query string, read func(File, io.Reader) error) error {
 	if r.Last.Files == 0 {
 		return fmt.Errorf("%w for %s", ErrNoFiles, h.id)
 	}

@@ -34,7 +34,10 @@ func (c *Client) Submit(ctx context.Context, spec task.Spec) (*Handle, error) {
 // "other" parameter, if not nil, is the generation of /tasks that holds the existing task. If
 // /tasks has been recreated since, the error is [ErrGone].
 func (c *Client) submitInGeneration(ctx context.Context, spec task.Spec, other *generation) (*Handle, error) {
-	spec, err := c.seal(ctx, spec, nil)
+	spec, err := c.prepareInput(ctx, spec)
+	if err == nil {
+		spec, err = c.seal(ctx, spec, nil)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +74,10 @@ func (c *Client) SubmitMany(ctx context.Context, specs []task.Spec) ([]*Handle, 
 // submitMany implements [Client.SubmitMany]. The "other" parameter has the same meaning as in
 // submitInGeneration.
 func (c *Client) submitMany(ctx context.Context, specs []task.Spec, other *generation) ([]*Handle, error) {
-	specs, err := c.sealAll(ctx, c.owned(ctx, specs...))
+	specs, err := c.prepareInputs(ctx, specs)
+	if err == nil {
+		specs, err = c.sealAll(ctx, c.owned(ctx, specs...))
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -69,6 +69,10 @@ type Attempt struct {
 	// stores them along with the full output.
 	Files int `json:"files,omitempty"`
 
+	// Artifacts refers to the output, result and files in the blob store. A result that is too long
+	// for the record is only in the store; ResultBytes then holds its size.
+	Artifacts Artifacts `json:"artifacts,omitzero"`
+
 	// Elements holds an array's element counts by final state. ParseCounts in package task/array
 	// decodes it.
 	Elements json.RawMessage `json:"elements,omitempty"`
@@ -185,6 +189,9 @@ func (a Attempt) Encode() []byte {
 	o.flag("declined", a.Declined)
 	o.number("deaths", int64(a.Deaths))
 	o.number("files", int64(a.Files))
+	if a.Artifacts != (Artifacts{}) {
+		o.raw("artifacts", encodeJSON(a.Artifacts))
+	}
 	if len(a.Elements) > 0 {
 		o.raw("elements", encodeJSON(a.Elements))
 	}

@@ -18,7 +18,7 @@ import (
 // If a new spec field must not be ignored by older versions, it needs a new capability.
 func Words() []string {
 	return []string{"requires", wordStdin, wordQueue, wordAfter, wordRetry, wordOnce, wordExpire, wordHeld, wordNeeds, wordAt, wordHooks, wordHeldWith, WordDrain, WordSchedule, WordArray, bulk.Capability, backlog.Capability,
-		wordShell, secret.Capability, WordAfterRetries, cronsyntax.Capability, owners.Capability, lease.Capability, WordWorkflow, wordMaxMemory}
+		wordInputs, wordShell, secret.Capability, WordAfterRetries, cronsyntax.Capability, owners.Capability, lease.Capability, WordWorkflow, wordMaxMemory}
 }
 
 const (
@@ -59,6 +59,7 @@ func (s Spec) WithRequires() Spec {
 		used bool
 	}{
 		{wordStdin, len(s.Stdin) > 0},
+		{wordInputs, s.Inputs != nil},
 		{wordQueue, s.QueueName() != DefaultQueue},
 		{wordAfter, len(s.After) > 0},
 		{wordRetry, s.Retries > 0},

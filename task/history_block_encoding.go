@@ -54,6 +54,9 @@ func (f Finished) Short() Finished {
 	a := &f.Last
 	a.Started, a.Ended = toMillis(a.Started), toMillis(a.Ended)
 	a.Stdout, a.Stderr = lastBytes(a.Stdout, maxFinishedTail), lastBytes(a.Stderr, maxFinishedTail)
+	if !a.Artifacts.valid() {
+		a.Artifacts = Artifacts{}
+	}
 	if len(a.Result) > maxFinishedResult {
 		a.dropResult()
 	}
@@ -72,7 +75,7 @@ func (a *Attempt) dropResult() { a.Result, a.ResultBytes = nil, max(a.ResultByte
 // sizes returns only the fields that show which data the attempt had, so that readers do not mistake
 // dropped data for empty data.
 func (a Attempt) sizes() Attempt {
-	return Attempt{ResultBytes: a.ResultBytes, StdoutBytes: a.StdoutBytes, StderrBytes: a.StderrBytes, Files: a.Files, Elements: a.Elements}
+	return Attempt{ResultBytes: a.ResultBytes, StdoutBytes: a.StdoutBytes, StderrBytes: a.StderrBytes, Files: a.Files, Artifacts: a.Artifacts, Elements: a.Elements}
 }
 
 // Known returns the task's spec as stored in the history. The second result is true if the spec was

@@ -140,6 +140,14 @@ var accessTable = []struct {
 	{secret.Path("*", "*"), Access{Read: RoleWorker, Write: RoleMaster}},
 	{secret.KeyPath, Access{Read: RoleWorker}},
 
+	// Only masters may change the store, because it receives the output of every task.
+	{blobstorePath, Access{Read: RoleViewer, Write: RoleMaster, Create: RoleMaster, Delete: RoleMaster}},
+	{blobstorePath + "/upload-key", Access{Read: RoleClient}},
+	{blobstorePath + "/pins", Access{Read: RoleViewer, Create: RoleClient, Delete: RoleMaster}},
+	{blobstorePath + "/pins/*", Access{Read: RoleViewer, Write: RoleClient}},
+	{blobstorePath + "/*", Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
+	{blobstorePath + "/servers/*", Access{Read: RoleViewer, Write: RoleMaster}},
+
 	{LocksPath, Access{Read: RoleViewer, Create: RoleClient, Delete: RoleClient}},
 	{GroupsPath, Access{Read: RoleViewer, Create: RoleClient, Delete: RoleClient}},
 }

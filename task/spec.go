@@ -50,6 +50,9 @@ type Spec struct {
 	// before each attempt, and masks them in the attempt's output, result, progress and error.
 	Secrets map[string]string `json:"secrets,omitempty"`
 
+	// Inputs refers to files, stdin and arguments in the cluster's blob store.
+	Inputs *Inputs `json:"inputs,omitempty"`
+
 	// Interpreter is the shell that runs Shell with -c, as a program name or path. By default, the
 	// worker uses bash if the line has bash syntax, and otherwise sh.
 	Interpreter string `json:"interpreter,omitempty"`
@@ -256,7 +259,7 @@ func (s Spec) Encode() []byte {
 // Name, Owner and Seal.
 func (s *Spec) isSimple() bool {
 	return s.Workflow == nil && s.StepOf == "" && s.Step == "" && s.ScheduledAt.IsZero() &&
-		s.Interpreter == "" && s.PathPrefix == "" && s.Secrets == nil &&
+		s.Inputs == nil && s.Interpreter == "" && s.PathPrefix == "" && s.Secrets == nil &&
 		!s.Unique && s.KeyFor == 0 && s.Env == nil && s.Dir == "" && s.Stdin == nil && s.Timeout == 0 && s.Priority == 0 &&
 		s.Queue == "" && s.On == nil && s.Needs == nil && s.After == nil && !s.Held && s.HeldWith == "" && s.Control == "" &&
 		s.Task == "" && s.Retries == 0 && s.Backoff == Backoff{} && s.RetryOn == nil && s.FailOn == nil && s.At.IsZero() &&
@@ -307,7 +310,7 @@ func (s Spec) Validate() error {
 			return fmt.Errorf("task: spec: %w", err)
 		}
 	}
-	if err := cmp.Or(s.validateOwner(), s.validateInterpreter(), s.validateEnv(), s.validateSecrets(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray(), s.validateWorkflow(), s.validateMaxMemory()); err != nil {
+	if err := cmp.Or(s.validateOwner(), s.validateInputs(), s.validateInterpreter(), s.validateEnv(), s.validateSecrets(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray(), s.validateWorkflow(), s.validateMaxMemory()); err != nil {
 		return err
 	}
 	return s.validateText()

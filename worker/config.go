@@ -88,6 +88,10 @@ type Config struct {
 	// Default: 24 h.
 	OutputAge time.Duration
 
+	// InputCache is the disk quota, in bytes, for the cache of inputs from the blob store. Default:
+	// 10 GiB.
+	InputCache int64
+
 	// Leave, if true, makes a draining worker exit as soon as its last task finishes. Otherwise the
 	// worker stays for up to 10 minutes while clients are reading task output or are expected to
 	// read it.
@@ -183,6 +187,7 @@ func (c Config) withDefaults() (Config, error) {
 	c.Listen = cmp.Or(c.Listen, defaultListen)
 	c.OutputLimit = cmp.Or(c.OutputLimit, math.MaxInt64)
 	c.OutputTotal = cmp.Or(c.OutputTotal, 1<<30)
+	c.InputCache = cmp.Or(c.InputCache, 10<<30)
 	c.OutputAge = cmp.Or(c.OutputAge, 24*time.Hour)
 	c.StopGrace = cmp.Or(c.StopGrace, 10*time.Second)
 	c.HealthInterval = cmp.Or(c.HealthInterval, defaultHealthInterval)
@@ -224,6 +229,8 @@ func (c Config) withDefaults() (Config, error) {
 		return c, errors.New("worker: OutputLimit, OutputTotal, OutputAge and StopGrace must not be negative")
 	case c.IdleTimeout < 0 || c.TimeLimit < 0:
 		return c, errors.New("worker: IdleTimeout and TimeLimit must not be negative")
+	case c.InputCache < 0:
+		return c, errors.New("worker: InputCache must not be negative")
 	case c.HealthInterval < 0:
 		return c, errors.New("worker: HealthInterval must not be negative")
 	case c.Dir == "":

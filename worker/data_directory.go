@@ -28,6 +28,7 @@ const maxInstances = 100
 // directory is the worker's data directory. Only one worker can use it at a time. It contains:
 //
 //	lock                      locked while a worker runs
+//	inputs/                   the cache of inputs from the blob store
 //	instances                 recent instance names of workers that used the directory
 //	output/                   task output, unless Config.Keep is set; see package output
 //	store                     the directory's ID, by which clients locate its current worker
@@ -120,7 +121,7 @@ func checkDedicated(dir string) error {
 		switch e.Name() {
 		case "lock":
 			return nil // a worker has used the directory before
-		case "output", "scratch", "instances", "instances.new", "store":
+		case "output", "scratch", "instances", "instances.new", "store", cacheDir:
 		case "lost+found": // the directory is a mount point
 		default:
 			foreign = e.Name()

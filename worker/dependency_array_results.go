@@ -181,14 +181,30 @@ func (d dependencyReader) readElementResults(ctx context.Context, a finishedArra
 	if a.counts.HasAllResults() {
 		return nil
 	}
+	return d.readRecords(ctx, a, states, known, func(position int, r task.Attempt) error {
+		result, err := d.loadResult(ctx, task.ID(fmt.Sprintf("%s.%d", a.id.Short(), a.spec.Array.Number(position))), r)
+		if err != nil {
+			return err
+		}
+		return write(position, result)
+	})
+}
+
+// readRecords passes the record of each element that ran and is not known to the read function, and
+// marks the element as known. It reads the blob store first, and then asks the workers.
+func (d dependencyReader) readRecords(ctx context.Context, a finishedArray, states []array.Letter, known []bool, read func(int, task.Attempt) error) error {
+	accept := func(position int, r task.Attempt) error {
+		if position < 0 || position >= len(states) || known[position] || !states[position].Ran() || !states[position].Matches(r) {
+			return nil
+		}
+		known[position] = true
+		return read(position, r)
+	}
 	for until := time.Now().Add(recordsTimeout); ; {
-		unreachable, err := d.fetchRecords(ctx, a, func(position int, r task.Attempt) error {
-			if !ran(position) || !states[position].Matches(r) {
-				return nil
-			}
-			known[position] = true
-			return write(position, r.Result)
-		})
+		if err := d.readStoredRecords(ctx, a.id, states, known, accept); err != nil || missingElements(a, states, known, nil) == nil {
+			return err
+		}
+		unreachable, err := d.fetchRecords(ctx, a, accept)
 		missing := missingElements(a, states, known, unreachable)
 		if err != nil || missing == nil || !time.Now().Before(until) {
 			return cmp.Or(err, missing)

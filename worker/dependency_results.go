@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/retries"
 	"github.com/mwqueue/mw/internal/retries/lookup"
 	"github.com/mwqueue/mw/task"
@@ -41,8 +42,14 @@ type dependencyReader struct {
 	session *coordinator.Session
 	retries *lookup.Finder
 	servers []string // the addresses of ZooKeeper
+	blobs   *blobstore.Client
+	tree    string // see blobstore.TreeID
 
 	counterparts *counterparts // set while an element with a task.EachElement dependency is prepared
+}
+
+func (w *Worker) dependencyReader(a *attempt) dependencyReader {
+	return dependencyReader{counterparts: a.counterparts, s: a.tasks, dir: a.afterDir, session: a.session, retries: &w.retries, servers: w.cfg.Coordinator.Servers, blobs: w.blobs.Client, tree: a.tree}
 }
 
 // maxResultReads limits how many dependency results are read concurrently.
@@ -90,6 +97,21 @@ func needsSuccess(a task.After) bool { return a.If == "" || a.If == task.IfDone 
 // writeTask writes the result of one dependency, or of the retry that succeeded in its place. For an
 // array, it writes nothing and returns the array to read.
 func (d dependencyReader) writeTask(ctx context.Context, a task.After) (arrayID task.ID, err error) {
+	id, last, err := d.resolve(ctx, a)
+	if last == nil {
+		return id, err
+	}
+	result, err := d.loadResult(ctx, id, *last)
+	if err != nil {
+		return "", err
+	}
+	return "", os.WriteFile(filepath.Join(d.dir, string(a.Task)), result, 0o600)
+}
+
+// resolve returns the ID and the last attempt of a dependency, or of the retry that succeeded in its
+// place. For an array whose elements must be read, it returns only the ID. For a dependency that may
+// be missing and is, it returns neither.
+func (d dependencyReader) resolve(ctx context.Context, a task.After) (task.ID, *task.Attempt, error) {
 	id := a.Task
 	last, found, err := lastAttempt(ctx, d.s, id)
 	if err == nil && found && needsSuccess(a) && last.Outcome != task.OutcomeDone {
@@ -103,9 +125,9 @@ func (d dependencyReader) writeTask(ctx context.Context, a task.After) (arrayID 
 			found, err = false, nil
 		case err != nil:
 		case o.Failed(): // the master has seen a successful retry, which was deleted since
-			return "", missingResultError(fmt.Sprintf("the result of %s is missing: its state is %s, and it has no successful retry", id, o.Status))
+			return "", nil, missingResultError(fmt.Sprintf("the result of %s is missing: its state is %s, and it has no successful retry", id, o.Status))
 		case o.IsArray && o.Elements != nil:
-			return id, nil
+			return id, nil, nil
 		case o.Decider != id:
 			id = o.Decider
 			last, found, err = lastAttempt(ctx, d.s, id)
@@ -113,21 +135,19 @@ func (d dependencyReader) writeTask(ctx context.Context, a task.After) (arrayID 
 	}
 	switch {
 	case err != nil:
-		return "", err
+		return "", nil, err
 	case !found && a.If == task.IfAny: // this condition accepts a dependency that does not exist
-		return "", nil
+		return "", nil, nil
 	case !found:
-		return "", missingResultError(fmt.Sprintf("the result of %s is missing: the task was deleted or has left the history", id))
-	case last.ResultBytes > 0:
-		return "", missingResultError(fmt.Sprintf("the result of %s is missing: it had %d bytes, and the history keeps only short results", id, last.ResultBytes))
+		return "", nil, missingResultError(fmt.Sprintf("the result of %s is missing: the task was deleted or has left the history", id))
 	case len(last.Elements) > 0 && !last.isArchived:
-		return id, nil
+		return id, nil, nil
 	case len(last.Elements) > 0:
 		if c := array.ParseCounts(last.Elements); c.Done+c.Failed+c.TimedOut > 0 {
-			return "", errElementsGone(id)
+			return "", nil, errElementsGone(id)
 		}
 	}
-	return "", os.WriteFile(filepath.Join(d.dir, string(a.Task)), last.Result, 0o600)
+	return id, &last.Attempt, nil
 }
 
 // A finalAttempt is the last attempt of a finished task. It is empty if the task never ran.

@@ -90,7 +90,7 @@ func (w *Worker) prepareAfterDir(ctx context.Context, a *attempt) error {
 
 // writeAfterDir fills a.afterDir and its $MW_STEPS.
 func (w *Worker) writeAfterDir(ctx context.Context, a *attempt) error {
-	reader := dependencyReader{counterparts: a.counterparts, s: a.tasks, dir: a.afterDir, session: a.session, retries: &w.retries, servers: w.cfg.Coordinator.Servers}
+	reader := w.dependencyReader(a)
 	err := reader.write(ctx, a.spec.After)
 	if dir := a.stepsDir(); err == nil && dir != "" {
 		if err = output.RemoveTree(dir); err == nil {

@@ -83,19 +83,29 @@ type handlerState struct {
 	moved    *atomic.Bool // same as attempt.moved
 	s        *coordinator.Session
 	file     func() string // returns the path of the result file
+	limit    int           // see Task.ResultLimit
 	usedFile atomic.Bool   // the handler called ResultFile
 }
 
 // SetResult sets the task's result, which dependent tasks and waiting clients can read. It returns
-// an error if the result is longer than [task.MaxResult].
+// an error if the result is longer than [Task.ResultLimit].
 func (t Task) SetResult(result []byte) error {
-	if len(result) > task.MaxResult {
-		return errLongResult(int64(len(result)))
+	if len(result) > t.ResultLimit() {
+		return errLongResult(int64(len(result)), t.ResultLimit())
 	}
 	if t.state != nil {
 		t.state.result.Store(&result)
 	}
 	return nil
+}
+
+// ResultLimit returns the maximum size of a result: [task.MaxResult], or 64 MiB if the cluster has a
+// blob store.
+func (t Task) ResultLimit() int {
+	if t.state == nil {
+		return task.MaxResult
+	}
+	return max(t.state.limit, task.MaxResult)
 }
 
 // ResultFile returns the path of a file to which the handler, or a program that it starts, can
@@ -127,7 +137,7 @@ func (w *Worker) runHandler(ctx context.Context, a *attempt, deadline time.Time)
 	if h == nil {
 		return startFailure(&startError{exitNotFound, fmt.Errorf("this worker has no handler %q", a.spec.Handler)})
 	}
-	state := handlerState{moved: a.moved, s: a.session, file: func() string { return w.dir.attemptPath(a, resultSuffix) }}
+	state := handlerState{limit: w.blobs.resultLimit(ctx), moved: a.moved, s: a.session, file: func() string { return w.dir.attemptPath(a, resultSuffix) }}
 	t := Task{
 		ID: a.task, Name: a.spec.Name, Key: a.submitKey(), IdempotencyKey: a.idempotencyKey(), Payload: a.spec.Payload, Attempt: a.number,
 		Fence: a.fence, Worker: a.instance, Deadline: deadline, GPUs: a.gpus.IDs,
@@ -163,7 +173,7 @@ func (w *Worker) runHandler(ctx context.Context, a *attempt, deadline time.Time)
 		r.Result = *result
 	}
 	if state.usedFile.Load() {
-		takeResult(state.file(), &r)
+		takeResult(state.file(), state.limit, &r)
 	}
 	return r, nil
 }

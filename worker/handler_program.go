@@ -60,7 +60,7 @@ func (w *Worker) runProgram(live, ctx context.Context, a *attempt, deadline time
 	if _, noFile := os.Lstat(a.result); err != nil || r.Outcome != task.OutcomeDone || noFile == nil {
 		return r, err
 	}
-	if r.Result, err = w.readStdout(a, r); err != nil {
+	if r.Result, err = w.readStdout(a, r, w.blobs.resultLimit(ctx)); err != nil {
 		r.Outcome, r.Error = task.OutcomeFailed, err.Error()
 	}
 	return r, nil
@@ -78,12 +78,12 @@ func payloadLine(payload json.RawMessage) []byte {
 }
 
 // readStdout returns a handler program's complete stdout, which is its result.
-func (w *Worker) readStdout(a *attempt, r task.Attempt) ([]byte, error) {
+func (w *Worker) readStdout(a *attempt, r task.Attempt, limit int) ([]byte, error) {
 	if r.StdoutBytes == int64(len(r.Stdout)) {
 		return r.Stdout, nil
 	}
-	if r.StdoutBytes > task.MaxResult {
-		return nil, fmt.Errorf("the result (the program's stdout) is %d bytes, over the limit of %d; store the data elsewhere and print its location, and write logs to stderr", r.StdoutBytes, task.MaxResult)
+	if r.StdoutBytes > int64(limit) {
+		return nil, fmt.Errorf("the result (the program's stdout) is %d bytes, over the limit of %d; store the data elsewhere and print its location, and write logs to stderr", r.StdoutBytes, limit)
 	}
 	result, err := os.ReadFile(w.dir.outputs.Path(a.output(), "stdout"))
 	if err == nil && int64(len(result)) != r.StdoutBytes {

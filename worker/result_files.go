@@ -68,8 +68,8 @@ func trimAttemptSuffix(name string) string {
 
 // takeResult moves the content of the result file into the attempt record and removes the file. A
 // result that is too long or unreadable fails the attempt.
-func takeResult(path string, r *task.Attempt) {
-	result, err := readResultFile(path)
+func takeResult(path string, limit int, r *task.Attempt) {
+	result, err := readResultFile(path, limit)
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
@@ -85,13 +85,13 @@ func takeResult(path string, r *task.Attempt) {
 
 func dropResult(path string) { _ = os.RemoveAll(path) }
 
-func errLongResult(size int64) error {
-	return fmt.Errorf("the result is %d bytes, over the limit of %d; store the data elsewhere and write its location to $MW_RESULT", size, task.MaxResult)
+func errLongResult(size int64, limit int) error {
+	return fmt.Errorf("the result is %d bytes, over the limit of %d; store the data elsewhere and write its location to $MW_RESULT", size, limit)
 }
 
 // readResultFile reads a result file. It does not trust the path, because the command may have put a
 // link, pipe or directory there.
-func readResultFile(path string) ([]byte, error) {
+func readResultFile(path string, limit int) ([]byte, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -110,10 +110,10 @@ func readResultFile(path string) ([]byte, error) {
 		return nil, fmt.Errorf("cannot read the result: %w", err)
 	case !info.Mode().IsRegular():
 		return nil, errors.New("$MW_RESULT is not a regular file")
-	case info.Size() > task.MaxResult:
-		return nil, errLongResult(info.Size())
+	case info.Size() > int64(limit):
+		return nil, errLongResult(info.Size(), limit)
 	}
-	result, err := io.ReadAll(io.LimitReader(f, task.MaxResult))
+	result, err := io.ReadAll(io.LimitReader(f, int64(limit)))
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the result: %w", err)
 	}
@@ -145,7 +145,7 @@ func (w *Worker) withResults(ctx context.Context, a *attempt, run func() (task.A
 	case err != nil:
 		dropResult(a.result)
 	default:
-		takeResult(a.result, &r)
+		takeResult(a.result, w.blobs.resultLimit(ctx), &r)
 	}
 	return r, err
 }

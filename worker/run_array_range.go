@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -118,7 +119,12 @@ func (w *Worker) runElement(next turns.Element, u *attempt, values *turns.Values
 	if a.fault == nil {
 		value, err := values.Checked(next.Context, u.tasks, a.task, *a.spec.Array, next.Position, u.acceptsValues)
 		if err == nil {
-			a.spec, err = array.Fill(a.spec, next.Position, value)
+			if a.spec, err = w.blobs.loadArguments(next.Context, a.spec); err != nil && !isPermanentInputError(err) {
+				return back, cmp.Or(neverRanIf(next.Context), err)
+			}
+			if err == nil {
+				a.spec, err = fillElement(a.spec, next.Position, value)
+			}
 		} else if !errors.Is(err, turns.ErrNoValue) { // the element was aborted
 			return back, nil
 		}
@@ -145,7 +151,7 @@ func (w *Worker) runElement(next turns.Element, u *attempt, values *turns.Values
 		Position: a.element, Number: a.number, Started: r.Started, Took: r.Ended.Sub(r.Started),
 		CPUMillis: r.CPUMillis, PeakMemory: r.PeakMemory,
 	}}
-	if status != task.StatusDone || r.StdoutBytes+r.StderrBytes+int64(r.Files) > 0 || len(r.Result)+len(r.Error)+len(r.Warning) > 0 {
+	if status != task.StatusDone || r.StdoutBytes+r.StderrBytes+int64(r.Files) > 0 || len(r.Result)+r.ResultBytes+len(r.Error)+len(r.Warning) > 0 {
 		end.Record = &r
 	}
 	return end, nil

@@ -192,23 +192,26 @@ func (w *Worker) run(ctx context.Context, a *attempt) (task.Attempt, error) {
 	}
 
 	var r task.Attempt
-	var err error
+	b, err := w.withArguments(ctx, a)
 	switch {
 	case errors.Is(context.Cause(ctx), ErrExpired): // expired before the start
-		r.Outcome = task.OutcomeExpired
+		r.Outcome, err = task.OutcomeExpired, nil
+	case err != nil:
+		r, err = inputFailure(ctx, err)
 	case a.fault != nil:
 		r, err = startFailure(&startError{exitNotExecutable, a.fault})
 	case w.isFunction(a.spec):
-		r, err = w.withResults(ctx, a, func() (task.Attempt, error) { return w.runHandler(ctx, a, deadline) })
+		r, err = w.withResults(ctx, b, func() (task.Attempt, error) { return w.runHandler(ctx, b, deadline) })
 	case a.spec.Handler != "":
-		r, err = w.withResults(ctx, a, func() (task.Attempt, error) { return w.runProgram(live, ctx, a, deadline) })
+		r, err = w.withResults(ctx, b, func() (task.Attempt, error) { return w.runProgram(live, ctx, b, deadline) })
 	default:
-		r, err = w.withResults(ctx, a, func() (task.Attempt, error) { return w.runCommand(live, ctx, a, deadline) })
+		r, err = w.withResults(ctx, b, func() (task.Attempt, error) { return w.runCommand(live, ctx, b, deadline) })
 	}
 	if err != nil {
 		return r, err
 	}
 	a.maskRecord(&r)
+	w.storeOutput(live, a, &r)
 	r.Worker = a.instance
 	// Record where to fetch the output, unless the attempt succeeded without output or files.
 	if r.Outcome != task.OutcomeDone || r.StdoutBytes+r.StderrBytes+int64(r.Files) > 0 {

@@ -44,6 +44,13 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 	if scratch != nil {
 		defer w.dir.returnScratch(scratch)
 	}
+	inputs, err := w.placeInputs(ctx, a, dir)
+	if inputs != nil {
+		defer inputs.root.Close()
+	}
+	if err != nil {
+		return inputFailure(ctx, err)
+	}
 	if socket := a.user.sockets.Take(a.progress); socket != nil {
 		defer socket.Free()
 		a.progressSocket = socket.Path
@@ -58,8 +65,14 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 	if req.Stdin, err = w.dir.writeStdin(a); err != nil {
 		return startFailure(err)
 	}
+	if in := a.spec.Inputs; in != nil && in.Stdin != "" {
+		req.Stdin, err = w.downloadStdin(ctx, a)
+	}
 	if req.Stdin != "" {
 		defer os.Remove(req.Stdin)
+	}
+	if err != nil {
+		return inputFailure(ctx, err)
 	}
 	if err := raiseMemory(ctx, a); err != nil {
 		return launchFailure(context.Cause(ctx), err)
@@ -94,7 +107,10 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 	if r.Outcome == task.OutcomeFailed && !outOfMemory {
 		w.dir.excuseFailure(a, scratch, began, &r)
 	}
-	if scratch != nil && !scratch.isPristine() {
+	if inputs != nil {
+		inputs.removeUnchanged()
+	}
+	if scratch != nil && !scratch.isPristine() && !w.storeFiles(live, a, dir, &r) {
 		w.keepFiles(live, a, dir, &r)
 	}
 	if r.Error != "" { // output or files may have been lost, so the next attempt needs a fresh check

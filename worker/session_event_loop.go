@@ -121,6 +121,8 @@ func (w *Worker) serve(ctx context.Context, drain <-chan struct{}, s *coordinato
 	i.log.Info().Stringer("peer", s.ServerAddr()).Str("addr", w.advertised).Int("slots", w.cfg.Slots).Msg("worker joined")
 	wg.Go(func() { i.watchRegistration(live, end) })
 	wg.Go(func() { i.watchRemovals(live) })
+	w.blobs.session.Store(s)
+	wg.Go(func() { w.blobs.serve(live, s) })
 	wg.Go(func() {
 		w.turns.Write(live, s, func(t *turns.Turn) {
 			select {

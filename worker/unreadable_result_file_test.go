@@ -21,7 +21,7 @@ func TestResultThatTheCommandCouldNotRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := readResultFile(link); !errors.Is(err, fs.ErrPermission) {
+	if got, err := readResultFile(link, 100); !errors.Is(err, fs.ErrPermission) {
 		t.Errorf("%q, %v", got, err)
 	}
 }

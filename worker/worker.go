@@ -48,6 +48,7 @@ type Worker struct {
 	ended *inbox[*attemptEnd]
 
 	turns    *turns.Turns // runs ranges of array elements
+	blobs    *blobAccess
 	progress *progress.Board
 	users    *userTable
 	sealKey  seal.KeyCache
@@ -118,7 +119,8 @@ func New(cfg Config) (*Worker, error) {
 	w.failures.log, w.healthTracker.changed = cfg.Log, make(chan struct{}, 1)
 	w.lifetime.begin(&cfg)
 	w.users = newUserTable(&w.cfg, dir)
-	w.turns = turns.New(cfg.Log, w.keepElements)
+	w.turns, w.blobs = turns.New(cfg.Log, w.keepElements), newBlobAccess(&cfg)
+	w.turns.Upload = w.blobs.uploadElements
 	return w, nil
 }
 

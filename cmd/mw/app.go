@@ -53,6 +53,7 @@ func builders() []builder {
 		{"undrain", clustercmd.UndrainCommand},
 		{"queue", clustercmd.QueueCommand},
 		{"limit", clustercmd.LimitCommand},
+		{"store", clustercmd.StoreCommand},
 		{"secret", clustercmd.SecretCommand},
 		{"owner", clustercmd.OwnerCommand},
 		{"audit", clustercmd.AuditCommand},

@@ -78,6 +78,8 @@ func (s *schemas) operation(op Operation) object {
 	o := object{"operationId": op.Name, "summary": op.Summary, "description": op.permissions(), "parameters": parameters, "responses": s.responses(op)}
 	if body, ok := op.Request.FieldByName("Body"); ok {
 		o["requestBody"] = object{"content": content(MediaJSON, s.of(body.Type))}
+	} else if op.Method == "PUT" && op.Media != "" {
+		o["requestBody"] = object{"content": object{op.Media: object{}}}
 	}
 	return o
 }

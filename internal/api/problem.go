@@ -9,6 +9,8 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/blob"
+	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -111,6 +113,15 @@ var sentinels = []struct {
 	{"not_retryable", http.StatusConflict, submit.ErrNotAgain},
 	{"unsupported", http.StatusConflict, submit.ErrNotUnderstood},
 	{"no_records", http.StatusBadGateway, submit.ErrNoRecords},
+
+	{"no_store", http.StatusConflict, blobstore.ErrNoStore},
+	{"store_refused", http.StatusConflict, blobstore.ErrRefused},
+	{"over_budget", http.StatusInsufficientStorage, blobstore.ErrOverBudget},
+	{"no_blob", http.StatusNotFound, blob.ErrNotFound},
+	{"hash_mismatch", http.StatusUnprocessableEntity, blob.ErrMismatch},
+	{"store_unavailable", http.StatusBadGateway, blob.ErrUnavailable},
+	{"files_conflict", http.StatusConflict, submit.ErrFilesConflict},
+	{"files_incomplete", http.StatusBadGateway, submit.ErrFilesIncomplete},
 
 	{"no_queue", http.StatusServiceUnavailable, submit.ErrNoQueue},
 	{"unavailable", http.StatusServiceUnavailable, coordinator.ErrNoServer},

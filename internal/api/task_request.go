@@ -32,7 +32,9 @@ type TaskRequest struct {
 	Secret  map[string]Text `json:"secret,omitempty" doc:"Environment variables, each with the name of the stored secret that provides its value."`
 	Dir     string          `json:"dir,omitempty" doc:"An absolute working directory on the worker. Default: a scratch directory."`
 	Stdin   task.Stdin      `json:"stdin,omitempty" doc:"The command's standard input."`
-	Shell   string          `json:"shell,omitempty" doc:"The shell for the command line and its hooks. Default: sh, or bash for bash syntax."`
+
+	InheritFiles bool   `json:"inherit-files,omitempty" doc:"Copy the files that the task's dependencies left into its scratch directory."`
+	Shell        string `json:"shell,omitempty" doc:"The shell for the command line and its hooks. Default: sh, or bash for bash syntax."`
 
 	Queue    string `json:"queue,omitempty" doc:"The queue's name."`
 	Priority int    `json:"priority,omitempty" doc:"From -100 to 100. Higher values run first."`
@@ -82,6 +84,9 @@ func (r TaskRequest) Spec() (spec task.Spec, elements submit.Elements, err error
 		At: r.At, Delay: task.Duration(r.In), Timeout: task.Duration(r.Timeout), Expire: task.Duration(r.Expire), Grace: task.Duration(r.Grace),
 		Retries: r.Retries, RetryOn: splitCommas(r.RetryOn), FailOn: splitCommas(r.FailOn), AtMostOnce: r.AtMostOnce,
 		OnFailure: r.hook(r.OnFailure), OnSuccess: r.hook(r.OnSuccess),
+	}
+	if r.InheritFiles {
+		spec.Inputs = &task.Inputs{Inherit: true}
 	}
 	if r.Queue != task.DefaultQueue {
 		spec.Queue = r.Queue

@@ -36,6 +36,7 @@ type Queue interface {
 	Waiter
 	Arrays
 	Workflows
+	Blobs
 	Cluster
 	Schedules
 	Secrets

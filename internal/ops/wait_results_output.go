@@ -26,6 +26,11 @@ func (d Direct) Result(ctx context.Context, ref Ref) (submit.Result, error) {
 // ResultValue returns the data that the task wrote to $MW_RESULT. Missing data is an error.
 func (d Direct) ResultValue(ctx context.Context, id task.ID) ([]byte, error) {
 	r, err := d.Handle(id).Result(ctx)
+	if err == nil {
+		if r.Last, err = d.Handle(id).LoadResult(ctx, r.Last); err != nil {
+			return nil, fmt.Errorf("%s: %w", id, err)
+		}
+	}
 	switch {
 	case errors.Is(err, submit.ErrNotEnded):
 		err = NotEndedError(id)

@@ -7,7 +7,7 @@ import (
 )
 
 // sharedByRoles lists the packages that the master, the worker and the client may all import.
-const sharedByRoles = "internal/attempts internal/retries/... internal/workflow coordinator task/... direct httpguard boottime machine metrics internal/certexpiry internal/seal"
+const sharedByRoles = "internal/blobstore internal/attempts internal/retries/... internal/workflow coordinator task/... direct httpguard boottime machine metrics internal/certexpiry internal/seal"
 
 // importRules limits which packages of this module a package may import. Every rule that matches
 // a package applies to it. Test files are exempt.
@@ -22,9 +22,11 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"worker/...", "worker/... " + sharedByRoles, "roles import neither each other nor the server"},
 	{"worker/guard", "boottime worker/account", "the task supervisor needs only the clock and Unix accounts"},
 	{"coordinator/...", "coordinator/... task httpguard zkserver/wire", "the coordinator shares only the wire format with the server"},
-	{"internal/ops/...", "internal/ops/... internal/audit internal/placement submit/... jobscript taskfile values " + sharedByRoles, "operations are built on the client"},
+	{"internal/ops/...", "internal/ops/... internal/inputs internal/audit internal/placement submit/... jobscript taskfile values " + sharedByRoles, "operations are built on the client"},
 
 	{"internal/retries/lookup", "internal/retries coordinator task/...", "all roles share the search for retries"},
+
+	{"internal/blobstore", "coordinator task direct", "every role uses the blob store"},
 
 	// Pure packages, which do no I/O.
 	{"internal/workflow", "task/...", "the rules of workflows are pure"},
@@ -52,6 +54,8 @@ var importRules = []struct{ packages, mayImport, reason string }{
 var restrictedImports = []struct{ importPath, importedBy, reason string }{
 	{"github.com/go-zookeeper/zk", "coordinator/...", "the coordinator wraps the ZooKeeper client"},
 	{"github.com/urfave/cli/v2", "cmd/...", "only the program parses command lines"},
+	{"github.com/minio/minio-go/v7", "internal/blob/s3", "the S3 back end wraps the S3 client"},
+	{module + "/internal/blob/s3", "cmd/mw", "a program that imports only package mw must not link S3"},
 	{"time/tzdata", "cmd/mw", "each program decides whether to embed the time zone database"},
 	{module + "/internal/ops", "cmd/... web top internal/...", "operations are for front ends"},
 	{module + "/zkserver/certs/certstest", "", "only tests may generate certificates"},

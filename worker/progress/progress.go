@@ -57,6 +57,13 @@ func (b *Board) Begin(id task.ID, number int) *Attempt {
 // Say reports the attempt's progress, replacing any earlier report. See [task.NewProgress].
 func (a *Attempt) Say(part float64, text string) { a.note(task.NewProgress(part, text)) }
 
+// Clear withdraws the attempt's report.
+func (a *Attempt) Clear() {
+	a.board.mu.Lock()
+	defer a.board.mu.Unlock()
+	a.last.Part, a.last.Text, a.last.At = 0, "", time.Time{}
+}
+
 func (a *Attempt) note(p task.Progress) {
 	if a == nil {
 		return

@@ -163,7 +163,7 @@ func (e End) result() (result []byte, ok bool) {
 		return nil, false
 	case e.Record == nil:
 		return nil, true
-	case len(e.Record.Result) > array.MaxResult:
+	case len(e.Record.Result) > array.MaxResult || e.Record.ResultBytes > 0:
 		return nil, false
 	}
 	return e.Record.Result, true

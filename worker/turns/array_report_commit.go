@@ -42,6 +42,7 @@ type report struct {
 	ended []End
 	kept  bool // the ended elements have been stored on the worker's disk
 
+	uploaded    bool // Turns.Upload has stored the ended elements
 	cannotStart bool // see [array.Part]
 
 	record  array.Assignment
@@ -117,6 +118,9 @@ func (s *Turns) tryCommit(ctx context.Context, tree Tree, over func(*Turn)) erro
 			r.kept = true
 		}
 	}
+	if err := s.upload(ctx, batch); err != nil {
+		return err
+	}
 	results, err := tree.Multi(ctx, ops...)
 	refusal, refused := errors.AsType[*coordinator.MultiError](err)
 	switch {
@@ -147,6 +151,24 @@ func (s *Turns) tryCommit(ctx context.Context, tree Tree, over func(*Turn)) erro
 			}
 		}
 		return nil
+	}
+	return err
+}
+
+// upload passes the ended elements of the reports to [Turns.Upload], unless that has succeeded before.
+func (s *Turns) upload(ctx context.Context, batch []*report) error {
+	finished := make(map[*Turn][]output.Element)
+	for _, r := range batch {
+		if len(r.ended) > 0 && !r.uploaded {
+			finished[r.turn] = append(finished[r.turn], r.elements()...)
+		}
+	}
+	if s.Upload == nil || len(finished) == 0 {
+		return nil
+	}
+	err := s.Upload(ctx, finished)
+	for _, r := range batch {
+		r.uploaded = r.uploaded || err == nil
 	}
 	return err
 }

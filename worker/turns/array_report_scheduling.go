@@ -1,6 +1,7 @@
 package turns
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"time"
@@ -18,6 +19,10 @@ const maxResultBytes = 128 << 10
 // Turns is the array runner. It holds all units (ranges of array elements) that are assigned to a
 // worker. Its methods are safe for concurrent use.
 type Turns struct {
+	// Upload, if not nil, stores the outcomes of elements outside the worker. The outcomes are reported
+	// only after it has succeeded. It must be set before the first call of [Turns.Write].
+	Upload func(context.Context, map[*Turn][]output.Element) error
+
 	log  zerolog.Logger
 	keep func(*Turn, []output.Element)
 

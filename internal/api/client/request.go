@@ -129,10 +129,18 @@ func (c *Client) send(ctx context.Context, base string, route api.Route, in any,
 	return r, nil
 }
 
-func (c *Client) roundTrip(r *response, method, target string, header http.Header, body *bytes.Buffer) error {
+type sizedBody interface {
+	io.Reader
+	Len() int
+}
+
+func (c *Client) roundTrip(r *response, method, target string, header http.Header, body sizedBody) error {
 	request, err := http.NewRequestWithContext(r.ctx, method, target, body)
 	if err != nil {
 		return err
+	}
+	if request.ContentLength = int64(body.Len()); body.Len() == 0 {
+		request.Body = http.NoBody
 	}
 	if request.Header = header; body.Len() < api.DefaultMaxBody { // An upload can take longer.
 		r.timer.Reset(r.silence)

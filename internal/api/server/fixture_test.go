@@ -71,7 +71,7 @@ func background(t testing.TB, run func(context.Context) error) (stop func()) {
 func newFixture(t testing.TB) *fixture {
 	f := &fixture{t: t, tokens: make(map[string]string)}
 	f.queue = must(local.Open(local.Config{
-		Dir: t.TempDir(), Slots: 8, SessionTimeout: time.Minute, Guard: []string{must(os.Executable()), "guard"},
+		Dir: t.TempDir(), Store: t.TempDir(), Slots: 8, SessionTimeout: time.Minute, Guard: []string{must(os.Executable()), "guard"},
 		Handlers: map[string]worker.Handler{
 			"echo": func(_ context.Context, t worker.Task) ([]byte, error) { return nil, t.SetResult(t.Payload) },
 			"fail": func(_ context.Context, t worker.Task) ([]byte, error) { return nil, fmt.Errorf("%s", t.Payload) },

@@ -30,7 +30,7 @@ const (
 var specFields = map[string]fieldRule{
 	"key": settable, "unique": settable | public, "key_for": settable | public,
 	"shell": settable | public, "argv": settable | public, "handler": settable | public, "interpreter": settable | public,
-	"payload": settable, "env": settable, "stdin": settable, "path_prefix": settable, "secrets": settable,
+	"payload": settable, "env": settable, "stdin": settable, "inputs": settable, "path_prefix": settable, "secrets": settable,
 	"name": settable | public, "dir": settable | public, "queue": settable | public, "priority": settable | public,
 	"on": settable | public, "needs": settable | public, "held": settable | public, "requires": settable | public,
 	"timeout": settable | public, "expire": settable | public, "grace": settable | public, "max_mem": settable | public,
@@ -84,6 +84,9 @@ func (c *call) admitFields(ctx context.Context, spec task.Spec) error {
 		if rule.fieldRule&settable == 0 && !v.Field(i).IsZero() {
 			return invalidf("the field %q of a spec cannot be set through the API", rule.name)
 		}
+	}
+	if err := admitInputs(ctx, spec); err != nil {
+		return err
 	}
 	for _, hook := range []*task.Spec{spec.OnSuccess, spec.OnFailure} {
 		if hook != nil {

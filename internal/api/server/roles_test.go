@@ -14,6 +14,7 @@ import (
 
 	gocmp "github.com/google/go-cmp/cmp"
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -74,6 +75,9 @@ var samples = map[string]sample{
 	"removeSharedSecret":  {before: `PUT /v1/shared-secrets/alice {"value":"` + canary + `"}`},
 	"registerWorker":      {body: `{"name":"r","handlers":["remote"]}`},
 	"reportJobs":          {body: `{"reports":[]}`},
+	"configureStore":      {body: `{"budget":0}`},
+	"pinInput":            {body: `{"ref":"` + string(blob.Sum(nil)) + `"}`},
+	"readElementFiles":    {query: "contents=true"},
 	"createToken":         {body: `{"name":"carol","role":"user"}`},
 	"revokeToken":         {name: "dave", before: `POST /v1/tokens {"name":"dave","role":"user"}`},
 }
@@ -92,7 +96,7 @@ func TestRoles(t *testing.T) {
 	shared := map[string]task.ID{
 		"done":    f.run("alice", `{"run":"echo $A; echo $A >&2; echo $A >$MW_RESULT; echo $A >file","key":"`+canary+`",`+private+`}`),
 		"failed":  f.run("alice", `{"handler":"fail","run":"`+canary+`"}`),
-		"array":   f.run("alice", `{"run":"echo {} | tee $MW_RESULT >&2; false","values":["`+canary+`"]}`),
+		"array":   f.run("alice", `{"run":"echo {} | tee $MW_RESULT file >&2; false","values":["`+canary+`"]}`),
 		"running": f.submit("alice", `{"run":"'`+must(os.Executable())+`' report \"0.5 $A\"; exec sleep 600",`+private+`}`),
 	}
 	var w api.SubmittedWorkflow
@@ -138,7 +142,7 @@ func (f *fixture) tryRoute(op api.Operation, target func(string) task.ID) string
 	}
 	id := target(cmp.Or(s.target, "done"))
 	seq, _ := id.Seq()
-	fill := strings.NewReplacer("ID", string(id), "{id}", id.Short(), "{name}", cmp.Or(s.name, "alice"), "{path...}", "file", "{request}", fmt.Sprint(seq+1)).Replace
+	fill := strings.NewReplacer("ID", string(id), "{id}", id.Short(), "{name}", cmp.Or(s.name, "alice"), "{path...}", "file", "{ref}", string(blob.Sum(nil)), "{request}", fmt.Sprint(seq+1)).Replace
 	prepare := func(token, request string) {
 		words := append(strings.SplitN(fill(request), " ", 3), "")
 		if r := f.send(token, words[0]+" "+words[1], words[2]); r.StatusCode >= 300 {

@@ -99,6 +99,7 @@ func New(cfg Config) (*Server, error) {
 	s.routeWorkflows()
 	s.routeOutput()
 	s.routeFiles()
+	s.routeBlobs()
 	s.routeArrays()
 	s.routeEvents()
 	s.routeCluster()

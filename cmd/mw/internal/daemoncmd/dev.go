@@ -58,6 +58,9 @@ Examples:
 				}
 				defer os.RemoveAll(cfg.Dir)
 			}
+			if cfg.Store, err = filepath.Abs(filepath.Join(cfg.Dir, "blobs")); err != nil {
+				return err
+			}
 			var page string
 			cfg.Page = func(address string) {
 				if page == "" {

@@ -64,6 +64,7 @@ Examples:
 			&cli.StringFlag{Name: "listen", Value: "127.0.0.1:0", Usage: "also serve task output over plain HTTP on `ADDR`; port 0 picks a free port"},
 			&cli.Int64Flag{Name: "output-limit", DefaultText: "all", Usage: "keep only the first `N` bytes of each output; the last 16 KiB are still stored with the task"},
 			&cli.Int64Flag{Name: "output-total", Value: 1 << 30, Usage: "use at most `N` bytes of disk for all output; the oldest output is deleted first"},
+			&cli.StringFlag{Name: "input-cache", Value: "10G", Usage: "use at most `SIZE` of disk to cache inputs from the blob store"},
 			&cli.DurationFlag{Name: "output-age", Value: 24 * time.Hour, Usage: "delete output `D` after its attempt finished"},
 			&cli.StringFlag{Name: "keep", Usage: "store output in the shared directory `DIR`, so that other workers can serve it if this machine is gone"},
 			&cli.DurationFlag{Name: "grace", Value: 10 * time.Second, Usage: "wait `D` between SIGTERM and SIGKILL when a command is stopped"},
@@ -165,6 +166,12 @@ func WorkerConfig(c *cli.Context) (worker.Config, error) {
 	}
 	if cfg.Log, err = cmdline.NewLogger(c, zerolog.InfoLevel); err != nil {
 		return cfg, err
+	}
+	if c.IsSet("input-cache") {
+		if cfg.InputCache, err = cmdline.SizeFlag(c, "input-cache"); err != nil {
+			return cfg, err
+		}
+		cfg.InputCache = max(cfg.InputCache, 1) // In worker.Config, 0 selects the default.
 	}
 	cfg.KeyFile, _ = connect.KeyFile(c)
 	cfg.CertFile = cmdline.Global(c, "tls-cert")

@@ -4,6 +4,7 @@ package foreground
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,6 +52,9 @@ func AttachWith(ctx context.Context, signals chan os.Signal, stop *Canceller, st
 	err := runUntilCancelled(ctx, func() error {
 		return console.WithLineWriters(stdout, stderr, func(stdout, stderr io.Writer) (err error) {
 			r, err = wait(ctx, stdout, stderr)
+			if stop.FetchDir != "" && (err == nil || errors.Is(err, ErrIncomplete)) {
+				err = cmp.Or(stop.fetch(ctx, r), err)
+			}
 			return err
 		})
 	})
@@ -65,7 +69,9 @@ func AttachWith(ctx context.Context, signals chan os.Signal, stop *Canceller, st
 		console.Notef("%s", text)
 	}
 	NoteWarning(r)
-	noteFiles(r)
+	if stop.FetchDir == "" {
+		noteFiles(r)
+	}
 	if code := stop.code(); code != 0 && r.Status == task.StatusCancelled {
 		return cmdline.Exit(code)
 	}
@@ -173,6 +179,10 @@ func ReportPartial(err error) error {
 func AttachHandler(ctx context.Context, signals chan os.Signal, stop *Canceller, follow bool) error {
 	return AttachWith(ctx, signals, stop, follow, func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error) {
 		r, err := waitAndPrint(ctx, stop.Client, stop.Task, follow, stdout, stderr)
+		if err == nil && r.Last.Artifacts.Result != "" && r.Last.ResultBytes > 0 {
+			r.Last.Result, err = stop.Client.ResultValue(ctx, r.ID)
+			r.Last.ResultBytes = 0
+		}
 		if err == nil {
 			err = printResult(r, stdout)
 		}

@@ -38,6 +38,8 @@ type Canceller struct {
 	Task   ops.Ref
 	Joined bool // another submit created the task, so signals must not cancel it
 
+	FetchDir string // receives the files of the finished task; optional
+
 	first    atomic.Pointer[syscall.Signal] // first signal received, or nil
 	request  atomic.Pointer[task.ID]        // ID of the cancel request; nil until it is stored
 	over     atomic.Bool                    // the task has finished or was cancelled

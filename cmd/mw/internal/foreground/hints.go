@@ -69,7 +69,7 @@ func WorkdirHint(spec task.Spec, code int) string {
 	if dir, err := os.Getwd(); err == nil && spec.Dir == dir && code == cmdline.ExitNotFound {
 		return pathHint(spec)
 	}
-	if spec.Dir != "" || code < 1 || code > cmdline.ExitNotFound || code == cmdline.ExitTimedOut || code == cmdline.ExitFailed {
+	if spec.Dir != "" || spec.Inputs != nil || code < 1 || code > cmdline.ExitNotFound || code == cmdline.ExitTimedOut || code == cmdline.ExitFailed {
 		return ""
 	}
 	words := spec.Argv

@@ -185,6 +185,11 @@ func scheduledTask(c *cli.Context) (task.Spec, error) {
 		}
 		spec.Name = "" // Clear the name, because the tasks are named after the schedule.
 	}
+	if scratchFlag(c) != "" {
+		if err := withClient(c, func(client ops.Queue) error { return uploadInputs(c, client, &spec, elements) }); err != nil {
+			return spec, err
+		}
+	}
 	return workflow.Recurring(spec, elements.Values, elements.Chosen), nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -25,5 +26,8 @@ func scheduledWorkflow(c *cli.Context) (task.Spec, error) {
 		return task.Spec{}, cmdline.Usagef(c, "%s: %s: a step of a recurring workflow can depend only on other steps", w.name, w.tasks[i].Name)
 	}
 	w.spec.Name = "" // The runs are named after the schedule.
-	return w.spec, nil
+	if slices.ContainsFunc(w.tasks, func(t fileTask) bool { return scratchFlag(t.flags) != "" }) {
+		err = withClient(c, func(client ops.Queue) error { return w.uploadInputs(c, client) })
+	}
+	return w.spec, err
 }

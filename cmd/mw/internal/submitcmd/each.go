@@ -34,6 +34,7 @@ func EachCommand() *cli.Command {
 working directory is the current directory, which must also exist on the
 workers. Without :::, each line of stdin is a value. The command gets your PATH,
 your exported bash functions, and the environment variables that it mentions.
+With --input or --fetch, each element runs in a scratch directory instead.
 
 Values are never split into several arguments. If the command contains none of
 these placeholders, the value is appended to it:
@@ -54,6 +55,7 @@ Examples:
    mw each gzip ::: *.log
    ls | mw each 'wc -l < {} > counts/{/.}'
    mw each -j 8 --retries 2 -- ./conv.sh {} out/{/.}.jpg ::: in/*
+   mw each --input {} --fetch out -- convert {} {/.}.jpg ::: in/*.png
    mw each --rows runs.csv -- python3 sim.py {lr} {seed}
    mw each --var lr=0.01,0.02 --var seed=1-20 -- ./sim {lr} {seed}`,
 		Flags:  eachFlags(),
@@ -140,6 +142,14 @@ func runEach(c *cli.Context) error {
 	if err := cmp.Or(resolveDependencies(c, client, &spec), script.addSingletonDependencies(c.Context, client, &spec)); err != nil {
 		return err
 	}
+	if c.Bool("stdin") {
+		if spec.Stdin, err = readStdinPrefix(c.Context); err != nil {
+			return err
+		}
+	}
+	if err := uploadInputs(c, client, &spec, submit.Elements{Values: blocks}); err != nil {
+		return err
+	}
 	return submitArray(c, client, signals, spec, submit.Elements{Values: blocks})
 }
 
@@ -192,7 +202,7 @@ func parseEach(c *cli.Context, argv []string) (spec task.Spec, inputs []values.I
 	if spec.Shell == fromStdin {
 		return spec, nil, cmdline.Usagef(c, "- is not a command; to read the values from stdin, omit :::")
 	}
-	if spec.Dir == "" {
+	if spec.Dir == "" && scratchFlag(c) == "" {
 		spec.Dir, err = os.Getwd()
 	}
 	return spec, inputs, err

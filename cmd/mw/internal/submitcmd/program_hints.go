@@ -29,7 +29,7 @@ func programOf(spec task.Spec) string {
 // runs in a scratch directory. It is for commands that exit before the task can fail.
 func hintLocalProgram(spec task.Spec) {
 	program := programOf(spec)
-	if spec.Dir != "" || filepath.IsAbs(program) || !strings.Contains(program, "/") {
+	if spec.Dir != "" || spec.Inputs != nil || filepath.IsAbs(program) || !strings.Contains(program, "/") {
 		return
 	}
 	if info, err := os.Stat(program); err == nil && info.Mode().IsRegular() {

@@ -41,7 +41,7 @@ func SubmitCommand() *cli.Command {
 			secretFlag(),
 			&cli.StringFlag{Name: "dir", Usage: "use `DIR`, an absolute path on the worker, as the working directory (default: a scratch directory)"},
 			&cli.BoolFlag{Name: "here", Usage: "use the current directory as the working directory; it must also exist on the worker"},
-			&cli.BoolFlag{Name: "stdin", Usage: "send stdin to the command, up to 256 KiB"},
+			&cli.BoolFlag{Name: "stdin", Usage: "send stdin to the command; the limit is 256 KiB unless the cluster has a blob store"},
 			&cli.StringFlag{Name: "script", Usage: "upload the script `FILE` and run it in the current directory with the given arguments; #MW and #SBATCH lines at its top set flags"},
 			&cli.StringFlag{Name: "handler", Usage: "call the handler (a function or program) that workers registered as `NAME`, with a JSON argument"},
 			&cli.StringFlag{Name: "queue", Usage: "submit to the queue `NAME`; only workers that serve this queue run the task", DefaultText: task.DefaultQueue},
@@ -51,7 +51,7 @@ func SubmitCommand() *cli.Command {
 			&cli.StringFlag{Name: "key", Usage: "use `K` as an idempotency key: repeating the submit returns the existing task; exits 64 if a different task has the key"},
 			&cli.DurationFlag{Name: "key-for", Usage: "keep the idempotency key reserved for `D` after the task finishes; 0 frees it immediately", DefaultText: "until the task is deleted from the history"},
 			&cli.StringFlag{Name: "unique", Usage: "deduplicate by the key `K`: if a waiting or running task has this key, use that task instead, even if its command differs"},
-		}, shellFlags(), dependencyFlags(), resourceFlags(), policyFlags(), hookFlags(), arrayFlags(), fileFlags(), cmdline.ServiceFlags()),
+		}, shellFlags(), inputFlags(), dependencyFlags(), resourceFlags(), policyFlags(), hookFlags(), arrayFlags(), fileFlags(), cmdline.ServiceFlags()),
 		Action: submitTask,
 	}
 }
@@ -147,13 +147,16 @@ func submitTask(c *cli.Context) error {
 	}
 	switch {
 	case c.Bool("stdin"):
-		if spec.Stdin, err = readStdin(c.Context); err != nil {
+		if spec.Stdin, err = readStdinPrefix(c.Context); err != nil {
 			return err
 		}
 	case spec.Shell != fromStdin:
 		hintUnusedStdin()
 	}
 	if c.Bool("dry-run") {
+		if len(spec.Stdin) > task.MaxStdin {
+			return cmdline.Usagef(c, "--dry-run cannot print more than %d KiB of stdin", task.MaxStdin>>10)
+		}
 		typed.Name, typed.Dir, typed.Env, typed.Stdin = spec.Name, spec.Dir, spec.Env, spec.Stdin
 		return printTask(c, typed)
 	}
@@ -177,6 +180,9 @@ func submitTask(c *cli.Context) error {
 	if err := cmp.Or(resolveDependencies(c, client, &spec), script.addSingletonDependencies(ctx, client, &spec)); err != nil {
 		return err
 	}
+	if err := uploadInputs(c, client, &spec, numbers); err != nil {
+		return err
+	}
 	if spec.Array != nil {
 		return submitArray(c, client, signals, spec, numbers)
 	}
@@ -187,7 +193,7 @@ func submitTask(c *cli.Context) error {
 		signal.Stop(signals) // The first signal cancels ctx; the second kills the process.
 		return submitLines(ctx, c, client, spec)
 	}
-	canceller := &foreground.Canceller{Client: client}
+	canceller := &foreground.Canceller{Client: client, FetchDir: c.String("fetch")}
 	if c.IsSet("unique") {
 		canceller.Task, canceller.Joined, err = submitUnique(ctx, client, spec)
 	} else {
@@ -294,7 +300,7 @@ func parseSpecArgs(c *cli.Context, argv, args []string) (task.Spec, error) {
 	if spec.Handler == "" && strings.TrimSpace(args[0]) == "" {
 		return spec, cmdline.Usagef(c, "%s needs a command, got an empty string", cmdline.CommandName(c))
 	}
-	if err := cmp.Or(readPolicy(c, &spec), readHooks(c, &spec), readResources(c, &spec), readStart(c, &spec)); err != nil {
+	if err := cmp.Or(readInputs(c, &spec), readPolicy(c, &spec), readHooks(c, &spec), readResources(c, &spec), readStart(c, &spec)); err != nil {
 		return spec, err
 	}
 	if _, err := parseDependencies(c); err != nil {
@@ -380,7 +386,7 @@ func readProgram(c *cli.Context, spec *task.Spec, args []string) (err error) {
 	spec.Argv = args
 	// Run a local program in the current directory, because its relative path would not exist in an
 	// empty scratch directory.
-	if spec.Dir == "" && isLocal && !filepath.IsAbs(program) {
+	if spec.Dir == "" && scratchFlag(c) == "" && isLocal && !filepath.IsAbs(program) {
 		spec.Dir, err = os.Getwd()
 		remedy = "--here --" // A plain "--" would turn off the implied --here.
 	}
@@ -460,6 +466,15 @@ func activity(ctx context.Context, client ops.Queue, id task.ID) string {
 // readStdin reads this process's stdin for use as a task's stdin. It blocks until EOF or until ctx
 // is cancelled.
 func readStdin(ctx context.Context) (task.Stdin, error) {
+	data, err := readStdinPrefix(ctx)
+	if len(data) > task.MaxStdin {
+		return nil, errLongStdin
+	}
+	return data, err
+}
+
+// readStdinPrefix is like readStdin, but stops after one byte more than a spec can hold.
+func readStdinPrefix(ctx context.Context) (task.Stdin, error) {
 	if term.IsTerminal(int(os.Stdin.Fd())) {
 		console.Notef("enter the command's input; press Ctrl-D to finish")
 	}
@@ -477,13 +492,6 @@ func readStdin(ctx context.Context) (task.Stdin, error) {
 		}
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
-	}
-	if len(data) > task.MaxStdin {
-		return nil, &cmdline.Failure{
-			Err:  fmt.Errorf("stdin exceeds the limit of %d KiB per task", task.MaxStdin>>10),
-			Code: cmdline.ExitUsage,
-			Hint: "put the data in a file that the worker can read: mw submit 'sort < /srv/names.txt'",
-		}
 	}
 	return data, nil
 }

@@ -112,7 +112,7 @@ func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec 
 	}
 	p := &foreground.ElementPrinter{Client: client, Elements: a, Ordered: c.Bool("ordered"), Tag: c.Bool("tag"), ShowValues: len(spec.Array.Values) > 0}
 	began := time.Now()
-	canceller := &foreground.Canceller{Client: client, Task: a.Ref, Joined: a.Joined && spec.Unique}
+	canceller := &foreground.Canceller{Client: client, FetchDir: c.String("fetch"), Task: a.Ref, Joined: a.Joined && spec.Unique}
 	return foreground.AttachWith(context.WithoutCancel(c.Context), signals, canceller, true, func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error) {
 		p.Stdout, p.Stderr = stdout, stderr
 		hide := console.ShowProgress(ctx, func(ctx context.Context) (console.Progress, error) { return foreground.ArrayProgress(ctx, client, a) })

@@ -143,7 +143,9 @@ func (s *batchScript) complete(c *cli.Context, spec *task.Spec, e submit.Element
 	}
 	spec.Stdin = s.Text
 	spec.Name = cmp.Or(spec.Name, s.Name)
-	spec.Dir = cmp.Or(spec.Dir, s.caller.Dir)
+	if scratchFlag(c) == "" {
+		spec.Dir = cmp.Or(spec.Dir, s.caller.Dir)
+	}
 	for _, warning := range s.Doubts {
 		console.Notef("%s %s", s.Name, warning)
 	}

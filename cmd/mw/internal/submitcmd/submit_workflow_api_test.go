@@ -11,8 +11,8 @@ import (
 
 // The body of POST /v1/tasks uses the field names of workflow files.
 func TestAPIAcceptsEveryWorkflowField(t *testing.T) {
-	known := []string{"here", "export"} // These fields refer to the client's machine.
-	known = append(known, "each")       // The field "values" replaces it, and accepts any JSON value.
+	known := []string{"here", "export", "input"} // These fields refer to the client's machine.
+	known = append(known, "each")                // The field "values" replaces it, and accepts any JSON value.
 	for f := range reflect.TypeFor[api.TaskRequest]().Fields() {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		known = append(known, name)

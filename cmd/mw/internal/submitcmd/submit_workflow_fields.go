@@ -17,13 +17,13 @@ import (
 
 // invocationFlags lists the flags that control "mw submit" itself rather than the task. They have
 // no workflow file field.
-var invocationFlags = []string{"detach", "wait-if-full", "follow", "ordered", "tag", "script", "file", "param", "id-only", "dry-run", "schema"}
+var invocationFlags = []string{"detach", "wait-if-full", "follow", "fetch", "ordered", "tag", "script", "file", "param", "id-only", "dry-run", "schema"}
 
 // fieldKinds lists the workflow file fields whose value syntax differs from the corresponding flag.
 var fieldKinds = map[string]taskfile.Kind{
 	"env": taskfile.Pairs, "secret": taskfile.Pairs, "need": taskfile.Pairs, "on": taskfile.Pairs,
 	"after": taskfile.Tasks, "after-any": taskfile.Tasks, "after-failed": taskfile.Tasks, "after-each": taskfile.Tasks,
-	"each": taskfile.List, "each-from": taskfile.Tasks,
+	"input": taskfile.List, "each": taskfile.List, "each-from": taskfile.Tasks,
 	"array": taskfile.List, "retry-on": taskfile.List, "fail-on": taskfile.List, // comma-separated in the flag
 	"stdin": taskfile.Text, // The field holds the input text, whereas the --stdin flag is a boolean.
 }

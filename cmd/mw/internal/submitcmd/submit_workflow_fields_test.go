@@ -55,6 +55,7 @@ func TestFlagsRoundTripThroughWorkflowFile(t *testing.T) {
 		{"--mem", "1G", "--max-mem", "4G", "--retries", "2", "true"},
 		{"--each-from", "7", "echo {name}"},
 		{"--unique", "u", "--in", "2h", "--at-most-once", "--handler", "resize", `{"width":100}`},
+		{"--input", "a,b", "--input", "c d", "--inherit-files", "true"},
 	} {
 		var printed strings.Builder
 		app := cmdline.NewApp(cmdline.Program{}, SubmitCommand())

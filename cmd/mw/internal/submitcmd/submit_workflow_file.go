@@ -60,6 +60,9 @@ func submitFile(c *cli.Context) error {
 	if err := w.resolveDependencies(c, client); err != nil {
 		return err
 	}
+	if err := w.uploadInputs(c, client); err != nil {
+		return err
+	}
 	if c.Bool("id-only") { // An older master cannot provide an ID.
 		w.spec = w.spec.WithRequires()
 	}
@@ -150,7 +153,7 @@ func parseTask(c *cli.Context, t taskfile.Task) (fileTask, error) {
 		case v.Field == "stdin":
 			stdin = task.Stdin(v.Texts[0])
 			continue
-		case fieldKinds[v.Field] == taskfile.List && v.Field != "each":
+		case fieldKinds[v.Field] == taskfile.List && v.Field != "each" && v.Field != "input":
 			v.Texts = []string{strings.Join(v.Texts, ",")}
 		}
 		given = append(given, v)

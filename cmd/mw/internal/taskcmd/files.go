@@ -1,17 +1,20 @@
 package taskcmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task/array"
 	"github.com/urfave/cli/v2"
 )
 
@@ -21,8 +24,8 @@ func FilesCommand() *cli.Command {
 		Name:      "files",
 		Usage:     "list or download the files (artifacts) that a task created",
 		UsageText: "mw files [flags] ID\n   mw files ID -C DIR",
-		Description: `A task without --dir runs in a scratch directory. The worker keeps the files
-left in that directory (artifacts) along with the task's output.
+		Description: `A task without --dir runs in a scratch directory. The files left in that
+directory (artifacts) are kept in the blob store, or else on the worker.
 
 mw files lists these files. With -C, it downloads them into DIR and preserves
 their permissions. It never writes outside DIR. If any of the files already
@@ -31,10 +34,12 @@ exists, nothing is written unless you pass --overwrite.
 Examples:
    mw files 42
    mw files 42 -C .
+   mw files 42.1-10 -C out          download the files of ten array elements
    mw files --attempt 1 42          list the files of an earlier attempt`,
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "directory", Aliases: []string{"C"}, Usage: "download the files into `DIR`, creating it if necessary"},
 			&cli.BoolFlag{Name: "overwrite", Usage: "overwrite existing files"},
+			&cli.BoolFlag{Name: "per-element", Usage: "put each array element's files in a directory that is named after its number"},
 			&cli.IntFlag{Name: "attempt", Usage: "use the files of attempt `N`", DefaultText: "the last attempt that has files"},
 		}, cmdline.GlobalFlags()...),
 		Action: func(c *cli.Context) error {
@@ -47,6 +52,9 @@ Examples:
 			if err := cmdline.CheckOutput(c); err != nil {
 				return err
 			}
+			if c.NArg() == 1 && array.IsSelection(c.Args().First()) {
+				return forElements(c, func(e elementSelection) error { return e.files(c) })
+			}
 			ids, client, err := openTasks(c, 1)
 			if err != nil {
 				return err
@@ -56,26 +64,63 @@ Examples:
 			if err != nil {
 				return err
 			}
+			if t.Spec.Array != nil {
+				s, err := client.Select(c.Context, t.ID)
+				if errors.Is(err, submit.ErrNoTask) {
+					err = fmt.Errorf("%s: %w", t.ID, ops.ErrElementsGone)
+				}
+				if err != nil {
+					return err
+				}
+				return elementSelection{s, client}.files(c)
+			}
+			if c.Bool("per-element") {
+				return cmdline.Usagef(c, "--per-element applies to job arrays, but %s is a single task", t.ID)
+			}
 			r, err := attemptWithFiles(t, c.Int("attempt"))
 			if err != nil {
 				return err
 			}
-			if dir := c.String("directory"); dir != "" {
-				return saveFiles(c, client, r, dir)
-			}
-			var files []submit.File
-			err = client.Files(c.Context, r, func(f submit.File) error {
-				if !f.Mode.IsDir() {
-					files = append(files, f)
-				}
-				return nil
-			})
-			if err != nil {
-				return err
-			}
-			return fileListing(files).Print(c)
+			return showFiles(c, foreground.TaskFiles(c.Context, client, r))
 		},
 	}
+}
+
+// files lists or downloads the files of the selected elements.
+func (e elementSelection) files(c *cli.Context) error {
+	if c.IsSet("attempt") {
+		return cmdline.Usagef(c, "--attempt cannot be used with a job array; each element has the files of its last attempt")
+	}
+	counts, err := e.client.ElementCounts(c.Context, e.Selection)
+	if err != nil {
+		return err
+	}
+	if counts.Left > 0 {
+		console.Notef("%s has not finished; only finished elements have files", e.ID)
+	}
+	return showFiles(c, foreground.ElementFiles(c.Context, e.client, e.Selection, c.Bool("per-element")))
+}
+
+// showFiles downloads the files if -C is given, and otherwise lists them.
+func showFiles(c *cli.Context, source foreground.FileSource) error {
+	if dir := c.String("directory"); dir != "" {
+		err := foreground.SaveFiles(c.Context, source, dir, c.Bool("overwrite"))
+		if errors.Is(err, fs.ErrExist) {
+			return cmdline.WithHint(err, "use --overwrite to replace existing files")
+		}
+		return err
+	}
+	var files []submit.File
+	err := source(false, func(f submit.File, _ io.Reader) error {
+		if !f.Mode.IsDir() {
+			files = append(files, f)
+		}
+		return nil
+	})
+	if err != nil && !errors.Is(err, submit.ErrFilesIncomplete) {
+		return err
+	}
+	return cmp.Or(fileListing(files).Print(c), err)
 }
 
 // attemptWithFiles returns the attempt with the given number, and fails if that attempt has no
@@ -96,24 +141,6 @@ func attemptWithFiles(t ops.Details, number int) (submit.Result, error) {
 		return r, fmt.Errorf("%s: %s", t.ID, r.Last.Error)
 	}
 	return r, fmt.Errorf("%s has no files", t.ID)
-}
-
-func saveFiles(c *cli.Context, client ops.Queue, r submit.Result, dir string) error {
-	n := 0
-	err := client.SaveFiles(c.Context, r, dir, c.Bool("overwrite"), func(f submit.File, why error) {
-		if why != nil {
-			console.Notef("skipped %s: %v: %s", f.Path, why, f.Link)
-			return
-		}
-		n++
-	})
-	if errors.Is(err, fs.ErrExist) {
-		return cmdline.WithHint(err, "use --overwrite to replace existing files")
-	}
-	if err == nil {
-		console.Notef("%s written to %s", view.FileCountText(n), dir)
-	}
-	return err
 }
 
 func fileListing(files []submit.File) cmdline.Listing[submit.File] {

@@ -263,7 +263,9 @@ func printStatus(w io.Writer, t ops.Details, env bool) error {
 	if n := len(t.Runs); n > 0 {
 		last := t.Runs[n-1]
 		field("result", console.Abbreviate(string(last.Result), 400))
-		if last.ResultBytes > 0 {
+		if last.ResultBytes > 0 && last.Artifacts.Result != "" {
+			field("result", fmt.Sprintf("%d bytes in the blob store; see \"mw results %s\"", last.ResultBytes, t.ID.Short()))
+		} else if last.ResultBytes > 0 {
 			field("result", fmt.Sprintf("missing: it had %d bytes, and the history keeps only short results", last.ResultBytes))
 		}
 	}

@@ -1,0 +1,364 @@
+package submitcmd
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/connect"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/blob"
+	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/internal/diskspace"
+	"github.com/mwqueue/mw/internal/inputs"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+	"github.com/urfave/cli/v2"
+)
+
+// inputFlags returns the flags that move files to and from a task's scratch directory.
+func inputFlags() []cli.Flag {
+	const category = "Inputs and artifacts"
+	return []cli.Flag{
+		&cli.StringSliceFlag{Category: category, Name: "input", KeepSpace: true, Usage: "upload the file or directory `PATH` into the task's scratch directory; in an array, a placeholder such as {} gives each element its own file; repeatable"},
+		&cli.BoolFlag{Category: category, Name: "inherit-files", Usage: "copy the files that the task's dependencies left into its scratch directory"},
+		&cli.StringFlag{Category: category, Name: "fetch", Usage: "download the task's files into `DIR` when it finishes, overwriting existing files"},
+	}
+}
+
+// scratchFlag returns the name of a flag that requires a scratch directory, or "".
+func scratchFlag(c *cli.Context) string {
+	switch {
+	case len(c.StringSlice("input")) > 0:
+		return "input"
+	case c.Bool("inherit-files"):
+		return "inherit-files"
+	case c.IsSet("fetch"):
+		return "fetch"
+	}
+	return ""
+}
+
+// readInputs validates the input flags. It reads no files; see [uploader.upload].
+func readInputs(c *cli.Context, spec *task.Spec) error {
+	switch flag := scratchFlag(c); {
+	case flag == "":
+		return nil
+	case spec.Dir != "":
+		return cmdline.Usagef(c, "--%s needs a scratch directory, so it cannot be used with --here or --dir", flag)
+	case c.IsSet("handler"):
+		return cmdline.Usagef(c, "--%s applies to commands and cannot be used with --handler", flag)
+	case slices.Contains(c.StringSlice("input"), "") || c.IsSet("fetch") && c.String("fetch") == "":
+		return cmdline.Usagef(c, "--input and --fetch need a path, got an empty string")
+	case c.IsSet("fetch") && (c.Bool("detach") || spec.Shell == fromStdin):
+		return cmdline.Usagef(c, `--fetch cannot be used with --detach or with - (one task per line); use "mw files ID -C DIR" afterward`)
+	}
+	if info, err := os.Stat(c.String("fetch")); err == nil && !info.IsDir() {
+		return cmdline.Usagef(c, "--fetch: %s is not a directory", c.String("fetch"))
+	}
+	if c.Bool("inherit-files") {
+		spec.Inputs = &task.Inputs{Inherit: true}
+	}
+	return nil
+}
+
+// An uploader uploads the inputs of one or more tasks.
+type uploader struct {
+	client  ops.Queue
+	scanner inputs.Scanner
+	store   *ops.StoreInfo      // nil until the first input
+	stored  map[blob.Ref]string // the namespace of each input that has been uploaded
+}
+
+// uploadInputs uploads the inputs of a single task, array or schedule, and refers to them in spec.
+func uploadInputs(c *cli.Context, client ops.Queue, spec *task.Spec, e submit.Elements) error {
+	if err := checkInheritance(c, *spec, nil); err != nil {
+		return err
+	}
+	return (&uploader{client: client}).upload(c, spec, e)
+}
+
+// uploadInputs uploads the inputs of the workflow's steps, and refers to them in its plan.
+func (w *workflowFile) uploadInputs(c *cli.Context, client ops.Queue) error {
+	u := &uploader{client: client}
+	for i, t := range w.tasks {
+		step := &w.spec.Workflow.Plan[i]
+		err := checkInheritance(t.flags, step.Spec, step.After)
+		if err == nil {
+			err = u.upload(t.flags, &step.Spec, t.elements)
+		}
+		if err != nil {
+			return fileError(c, w.name, t.Task, err)
+		}
+	}
+	return nil
+}
+
+// checkInheritance checks that a task with --inherit-files has suitable dependencies.
+func checkInheritance(c *cli.Context, spec task.Spec, steps []task.StepAfter) error {
+	switch {
+	case spec.Inputs == nil || !spec.Inputs.Inherit:
+	case len(spec.After)+len(steps) == 0:
+		return cmdline.Usagef(c, "--inherit-files needs a dependency, such as --after")
+	case spec.Source(task.EachElement) != "" || slices.ContainsFunc(steps, func(a task.StepAfter) bool { return a.Each == task.EachElement }):
+		return cmdline.Usagef(c, "--inherit-files cannot be used with --after-each; use --after, which provides the files of all elements")
+	}
+	return nil
+}
+
+// withClient calls the use function with a temporary connection.
+func withClient(c *cli.Context, use func(ops.Queue) error) error {
+	client, err := connect.OpenClient(c)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	return use(client)
+}
+
+// upload uploads the paths of --input, and a stdin that [readStdinPrefix] has found too long.
+func (u *uploader) upload(c *cli.Context, spec *task.Spec, e submit.Elements) (err error) {
+	paths := c.StringSlice("input")
+	if len(paths) == 0 && len(spec.Stdin) <= task.MaxStdin {
+		return nil
+	}
+	if u.store == nil {
+		info, err := u.client.BlobStore(c.Context)
+		if err != nil {
+			return err
+		}
+		u.store, u.stored = &info, make(map[blob.Ref]string)
+	}
+	switch {
+	case u.store.URL != "":
+	case len(paths) == 0:
+		return errLongStdin
+	default:
+		return &cmdline.Failure{Err: fmt.Errorf("--input: %w", blobstore.ErrNoStore), Code: cmdline.ExitUsage, Hint: "with a shared file system, use --here instead"}
+	}
+	in := cmp.Or(spec.Inputs, &task.Inputs{})
+	if len(spec.Stdin) > task.MaxStdin {
+		if in.Stdin, err = u.uploadStdin(c.Context, in, spec.Stdin); err != nil {
+			return err
+		}
+		spec.Stdin = nil
+	}
+	shared, expanded, err := splitInputs(spec, paths, in, e)
+	if err == nil && len(shared) > 0 {
+		in.Files, err = u.uploadPaths(c, in, shared, u.scanner.Add)
+	}
+	if err == nil && len(in.ElementPaths) > 0 {
+		in.ElementFiles, err = u.uploadPaths(c, in, expanded, u.scanner.AddForElement)
+	}
+	spec.Inputs = in
+	return err
+}
+
+// splitInputs returns the paths that all elements receive, and the paths that only some elements
+// receive. It stores the paths with placeholders in in.ElementPaths.
+func splitInputs(spec *task.Spec, paths []string, in *task.Inputs, e submit.Elements) (shared, expanded []string, err error) {
+	if spec.Array == nil {
+		return paths, nil, nil
+	}
+	isPattern := make([]bool, len(paths))
+	err = forEachElement(*spec.Array, e, func(position int, value json.RawMessage) error {
+		for i, path := range paths {
+			filled, err := array.Fill(task.Spec{Array: spec.Array, Argv: []string{path}}, position, value)
+			if err != nil {
+				return err
+			}
+			if isPattern[i] = isPattern[i] || !slices.Equal(filled.Argv, []string{path}); isPattern[i] {
+				expanded = append(expanded, filled.Argv...)
+			}
+		}
+		if !slices.Contains(isPattern, true) {
+			return errNoPatterns
+		}
+		return nil
+	})
+	for i, path := range paths {
+		if isPattern[i] {
+			in.ElementPaths = append(in.ElementPaths, path)
+		} else {
+			shared = append(shared, path)
+		}
+	}
+	if err == errNoPatterns {
+		err = nil
+	}
+	return shared, expanded, err
+}
+
+var errNoPatterns = errors.New("no input has a placeholder")
+
+// forEachElement calls the visit function for each element that runs. The value is nil if the array
+// has only numbers.
+func forEachElement(a task.Array, e submit.Elements, visit func(position int, value json.RawMessage) error) error {
+	chosen := e.Chosen
+	if len(chosen) == 0 {
+		chosen = []array.Range{{Last: a.Count - 1}}
+	}
+	var values []json.RawMessage
+	loaded := -1
+	for _, r := range chosen {
+		for position := r.First; position <= r.Last; position++ {
+			var value json.RawMessage
+			if block, line, ok := array.ValuesOf(a, position); ok {
+				if block != loaded {
+					var err error
+					if values, err = array.ParseValues(e.Values[block]); err != nil {
+						return err
+					}
+					loaded = block
+				}
+				value = values[line]
+			}
+			if err := visit(position, value); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// uploadPaths uploads one manifest and its files, and returns the manifest's reference.
+func (u *uploader) uploadPaths(c *cli.Context, in *task.Inputs, paths []string, add func(context.Context, string) error) (string, error) {
+	bar := console.ShowTransfer("hashing")
+	defer bar.Hide()
+	u.scanner.Hashed, u.scanner.Warn = bar.Add, func(text string) { console.Notef("warning: %s", text) }
+	var err error
+	renamed := ""
+	for i := 0; i < len(paths) && err == nil; i++ {
+		if err = add(c.Context, paths[i]); renamed == "" && !filepath.IsLocal(paths[i]) {
+			renamed = paths[i]
+		}
+	}
+	var set inputs.Set
+	if err == nil {
+		set, err = u.scanner.Finish()
+	}
+	if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		err = fmt.Errorf("%s: %w", failed.Path, failed.Err)
+	}
+	switch bar.Hide(); {
+	case c.Context.Err() != nil:
+		return "", context.Cause(c.Context)
+	case err != nil:
+		return "", cmdline.Usagef(c, "--input: %v", err)
+	case renamed != "":
+		name, _ := inputs.Destination(renamed)
+		console.Notef("%s is not a relative path below the current directory, so the task receives it as %s", renamed, name)
+	}
+	return u.uploadSet(c.Context, in, set)
+}
+
+func (u *uploader) uploadSet(ctx context.Context, in *task.Inputs, set inputs.Set) (ref string, err error) {
+	if in.Namespace = u.stored[set.Root.Ref]; in.Namespace != "" {
+		return string(set.Root.Ref), nil
+	}
+	bar, files, size := console.ShowTransfer("uploading"), 0, int64(0)
+	defer bar.Hide()
+	in.Namespace, err = ops.Upload(ctx, u.client, set, ops.UploadProgress{Sent: bar.Add, Expect: func(n int, bytes int64) {
+		files, size = n, bytes
+		bar.Expect(bytes)
+	}})
+	if err != nil {
+		return "", err
+	}
+	if u.stored[set.Root.Ref] = in.Namespace; files > 0 && set.IsManifest {
+		console.Notef("uploaded %s (%s)", view.FileCountText(files), console.FormatBytes(size))
+	}
+	return string(set.Root.Ref), nil
+}
+
+// uploadStdin uploads this process's stdin, whose first bytes have already been read. The content is
+// needed twice, for the hash and for the upload, so a pipe is copied to a temporary file.
+func (u *uploader) uploadStdin(ctx context.Context, in *task.Inputs, prefix []byte) (string, error) {
+	bar := console.ShowTransfer("reading stdin")
+	defer bar.Hide()
+	limit, tooLarge := cmp.Or(u.store.Budget, math.MaxInt64), "the blob store's budget"
+	file, content := os.Stdin, io.MultiReader(bytes.NewReader(prefix), os.Stdin)
+	start, err := file.Seek(0, io.SeekCurrent)
+	start -= int64(len(prefix))
+	if info, statErr := file.Stat(); err != nil || statErr != nil || !info.Mode().IsRegular() || start < 0 {
+		if file, err = os.CreateTemp("", "mw-stdin-"); err != nil {
+			return "", fmt.Errorf("read stdin: %w", err)
+		}
+		defer file.Close()
+		_ = os.Remove(file.Name()) // the open file stays readable
+		start, content = 0, io.TeeReader(content, &spoolWriter{file: file})
+		if limit > maxPipedStdin {
+			limit, tooLarge = maxPipedStdin, "the limit for a pipe; redirect stdin from a file instead"
+		}
+	}
+	var ref blob.Ref
+	if err := untilCancelled(ctx, func() (err error) {
+		ref, err = blob.Hash(&blob.CountingReader{Context: ctx, Reader: io.LimitReader(content, min(limit, math.MaxInt64-1)+1), Count: bar.Add})
+		return err
+	}); err != nil {
+		return "", err
+	}
+	if bar.Hide(); ref.Size() > limit {
+		return "", &cmdline.Failure{Err: fmt.Errorf("stdin exceeds %s, which is %s", console.FormatBytes(limit), tooLarge), Code: cmdline.ExitUsage}
+	}
+	return u.uploadSet(ctx, in, inputs.Set{Root: inputs.Blob{Ref: ref, Name: "stdin", Source: func() (io.ReadCloser, error) {
+		return io.NopCloser(io.NewSectionReader(file, start, ref.Size())), nil
+	}}})
+}
+
+// maxPipedStdin limits a stdin that must be copied to a temporary file, because a pipe can be endless.
+const maxPipedStdin = 1 << 30
+
+// A spoolWriter writes a temporary file, and fails before the file's disk is full.
+type spoolWriter struct {
+	file    *os.File
+	allowed int64 // the bytes that may be written before the disk is checked again
+}
+
+func (w *spoolWriter) Write(p []byte) (int, error) {
+	const step = 16 << 20
+	if w.allowed < int64(len(p)) {
+		dir := filepath.Dir(w.file.Name())
+		if err := diskspace.Of(dir).Check(dir, diskspace.Amount{Bytes: step}); err != nil {
+			return 0, fmt.Errorf("%w; redirect stdin from a file, or set TMPDIR", err)
+		}
+		w.allowed = step
+	}
+	w.allowed -= int64(len(p))
+	return w.file.Write(p)
+}
+
+// untilCancelled calls a function that reads stdin. It returns early if ctx is cancelled, because
+// the read can block indefinitely.
+func untilCancelled(ctx context.Context, read func() error) error {
+	result := make(chan error, 1)
+	go func() { result <- read() }() // Runs until stdin ends or the process exits.
+	select {
+	case err := <-result:
+		if err != nil && ctx.Err() == nil {
+			return fmt.Errorf("read stdin: %w", err)
+		}
+		return context.Cause(ctx)
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+var errLongStdin = &cmdline.Failure{
+	Err:  fmt.Errorf("stdin exceeds the limit of %d KiB per task", task.MaxStdin>>10),
+	Code: cmdline.ExitUsage,
+	Hint: `put the data in a file that the worker can read: mw submit 'sort < /srv/names.txt'; or create a blob store with "mw store set"`,
+}

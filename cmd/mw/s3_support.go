@@ -1,0 +1,9 @@
+package main
+
+import (
+	"github.com/mwqueue/mw/internal/blob/s3"
+	"github.com/mwqueue/mw/internal/blobstore"
+)
+
+// Only this program links the S3 client. Other programs reach an S3 store through a master.
+func init() { blobstore.OpenS3 = s3.Open }

@@ -1,0 +1,144 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/blob"
+	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/submit/output"
+)
+
+// BlobStore implements [ops.Blobs].
+func (c *Client) BlobStore(ctx context.Context) (ops.StoreInfo, error) {
+	return call(ctx, c, api.GetStore, api.None{})
+}
+
+// ConfigureStore implements [ops.Blobs].
+func (c *Client) ConfigureStore(ctx context.Context, change blobstore.Change) (ops.StoreInfo, error) {
+	return call(ctx, c, api.ConfigureStore, api.Body[blobstore.Change]{Body: change})
+}
+
+// CollectGarbage implements [ops.Blobs].
+func (c *Client) CollectGarbage(ctx context.Context) (ops.StoreInfo, error) {
+	return stream(ctx, c, api.CollectGarbage, fixed(api.None{}), func(api.None) error { return nil })
+}
+
+// PinInput implements [ops.Blobs].
+func (c *Client) PinInput(ctx context.Context, ref blob.Ref, isManifest bool) (string, error) {
+	out, err := call(ctx, c, api.PinInput, api.Body[api.Pin]{Body: api.Pin{Ref: ref, Manifest: isManifest}})
+	return out.Namespace, err
+}
+
+// MissingInputs implements [ops.Blobs].
+func (c *Client) MissingInputs(ctx context.Context, refs []blob.Ref) ([]blob.Ref, error) {
+	out, err := call(ctx, c, api.FindMissingInputs, api.Body[api.Refs]{Body: api.Refs{Refs: refs}})
+	return out.Refs, err
+}
+
+// PutInput implements [ops.Blobs].
+func (c *Client) PutInput(ctx context.Context, ref blob.Ref, source blob.Source) error {
+	route := api.Route(api.PutInput)
+	return c.retry(ctx, route, func(base string) error {
+		content, err := source()
+		if err != nil {
+			return callbackError{err}
+		}
+		defer content.Close()
+		target, header := api.WriteParameters(route.Path, &api.InputPath{Ref: ref})
+		header.Set("Content-Type", route.Media)
+		header.Set("Authorization", "Bearer "+c.cfg.Token)
+		r := &response{silence: callSilence}
+		r.ctx, r.cancel = context.WithCancelCause(ctx)
+		r.timer = time.AfterFunc(callSilence, func() { r.cancel(errSilent) })
+		defer r.Close()
+		err = c.roundTrip(r, route.Method, base+target, header, &uploadBody{blob.Verify(content, ref), ref.Size(), r})
+		if failed, ok := errors.AsType[*blob.SourceError](context.Cause(r.ctx)); ok {
+			return callbackError{failed}
+		}
+		return err
+	})
+}
+
+// An uploadBody is a request body of known size. It cancels the request after a read error.
+type uploadBody struct {
+	content  io.Reader
+	size     int64
+	response *response
+}
+
+func (b *uploadBody) Len() int { return int(b.size) }
+
+func (b *uploadBody) Read(p []byte) (int, error) {
+	n, err := b.content.Read(p)
+	if b.response.timer.Reset(callSilence); err != nil && err != io.EOF {
+		b.response.cancel(&blob.SourceError{Err: err})
+	}
+	return n, err
+}
+
+// ReadFiles implements [ops.Blobs].
+func (c *Client) ReadFiles(ctx context.Context, r submit.Result, read func(submit.File, io.Reader) error) error {
+	return download(ctx, c, api.GetArchive, attemptQuery(r), func(body io.Reader) error { return output.ReadFiles(body, read) })
+}
+
+// ElementFiles implements [ops.Blobs]. After an outage, a new stream continues with the next file,
+// unless the stream broke inside a file that the callback was reading.
+func (c *Client) ElementFiles(ctx context.Context, s ops.Selection, how ops.FileOptions, read func(submit.File, io.Reader) error) error {
+	q := elementQuery(s)
+	in := api.ElementFilesQuery{RefQuery: q.RefQuery, PerElement: how.PerElement, Contents: how.Contents, Body: q.Body}
+	delivered := make(map[string]bool)
+	return c.retry(ctx, api.Route(api.ReadElementFiles), func(base string) error {
+		frames, err := openStream(ctx, c, base, api.ReadElementFiles, in)
+		if err != nil {
+			return err
+		}
+		defer frames.Close()
+		for {
+			entry, err := frames.next()
+			if entry == nil {
+				return err
+			}
+			if entry.File == nil || delivered[string(entry.File.Path)] {
+				continue
+			}
+			delivered[string(entry.File.Path)] = true
+			content := &fileFrames{frames: frames}
+			if how.Contents {
+				content.left = entry.File.Size
+			}
+			if err := read(entry.File.File(), content); err != nil {
+				return callbackError{err}
+			}
+		}
+	})
+}
+
+// fileFrames reads the content of one file from a stream.
+type fileFrames struct {
+	frames *frameReader[api.FileEntry, api.None]
+	left   int64  // bytes that have not been returned
+	data   []byte // the rest of the current frame
+}
+
+func (f *fileFrames) Read(p []byte) (int, error) {
+	if f.left <= 0 {
+		return 0, io.EOF
+	}
+	if len(f.data) == 0 {
+		entry, err := f.frames.next()
+		if entry == nil || entry.File != nil {
+			return 0, cmp.Or(err, io.ErrUnexpectedEOF)
+		}
+		f.data = entry.Data
+	}
+	n := copy(p, f.data)
+	f.data, f.left = f.data[n:], f.left-int64(n)
+	return n, nil
+}

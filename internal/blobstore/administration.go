@@ -1,0 +1,136 @@
+package blobstore
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/ctxtime"
+)
+
+// A Change describes new settings. A nil field keeps its setting.
+type Change struct {
+	Location *Location `json:"location,omitempty"` // the zero Location turns the store off
+	Budget   *int64    `json:"budget,omitempty"`   // in bytes; 0 means no limit
+}
+
+// ErrRefused reports that the active master cannot use a location.
+var ErrRefused = errors.New("the master cannot use this store")
+
+// answerTimeout is how long a client waits for a master to accept a location, or to start a
+// garbage collection.
+const answerTimeout = 30 * time.Second
+
+// ensureZnodes creates the store's znodes with the given settings, unless they exist.
+func ensureZnodes(ctx context.Context, s *coordinator.Session, settings Settings) error {
+	settings.ID, settings.Budget = "mw-"+strings.ToLower(rand.Text()[:12]), DefaultBudget
+	for {
+		if _, exists, err := s.Exists(ctx, Path); exists || err != nil {
+			return err
+		}
+		_, err := s.Multi(ctx,
+			coordinator.CreateOp(Path, encode(settings), coordinator.Persistent),
+			coordinator.CreateOp(uploadKeyPath, []byte(rand.Text()), coordinator.Persistent),
+			coordinator.CreateOp(serversPath, nil, coordinator.Persistent),
+			coordinator.CreateOp(pinsPath, nil, coordinator.Persistent))
+		if !errors.Is(err, coordinator.ErrNodeExists) && !errors.Is(err, coordinator.ErrUnknownOutcome) {
+			return err
+		}
+	}
+}
+
+// Configure changes the settings. A new location takes effect only after the active master has
+// written to it. The error wraps [ErrRefused] if the master could not.
+func (c *Client) Configure(ctx context.Context, change Change) (settings Settings, err error) {
+	s, err := c.session(ctx)
+	if err == nil {
+		err = ensureZnodes(ctx, s, Settings{})
+	}
+	if err == nil && change.Location != nil && change.Location.URL != "" {
+		err = requestLocation(ctx, s, *change.Location)
+	}
+	if err != nil {
+		return settings, err
+	}
+	return update(ctx, s, func(s *Settings) bool {
+		if change.Location != nil && change.Location.URL == "" {
+			s.Location, s.Default, s.Usage = Location{}, false, Usage{}
+		}
+		if change.Budget != nil {
+			s.Budget = *change.Budget
+		}
+		return true
+	})
+}
+
+func requestLocation(ctx context.Context, s *coordinator.Session, l Location) error {
+	settings, err := update(ctx, s, func(s *Settings) bool {
+		s.Requested, s.Refused = l, ""
+		return true
+	})
+	for until := time.Now().Add(answerTimeout); err == nil && settings.Requested == l && time.Now().Before(until); {
+		settings, err = poll(ctx, s)
+	}
+	if err != nil || settings.Requested == l {
+		withdrawing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+		defer cancel()
+		_, _ = update(withdrawing, s, func(s *Settings) bool {
+			isOwn := s.Requested == l
+			s.Requested = Location{}
+			return isOwn
+		})
+	}
+	switch {
+	case err != nil:
+		return err
+	case settings.Requested == l:
+		return fmt.Errorf("%w: no active master responded within %s", ErrRefused, answerTimeout)
+	case settings.Refused != "":
+		return fmt.Errorf("%w: %s", ErrRefused, settings.Refused)
+	case settings.Location != l:
+		return fmt.Errorf("%w: another client has changed the store concurrently", ErrRefused)
+	}
+	return nil
+}
+
+// poll reads the settings after a short pause.
+func poll(ctx context.Context, s *coordinator.Session) (Settings, error) {
+	if err := ctxtime.Sleep(ctx, 25*time.Millisecond); err != nil {
+		return Settings{}, err
+	}
+	data, _, err := s.Get(ctx, Path)
+	return parseSettings(data), err
+}
+
+// Collect asks the masters for a garbage collection, and waits until it has finished.
+func (c *Client) Collect(ctx context.Context) (Settings, error) {
+	settings, err := c.Require(ctx)
+	if err != nil {
+		return settings, err
+	}
+	s, err := c.session(ctx)
+	if err != nil {
+		return settings, err
+	}
+	settings, err = update(ctx, s, func(s *Settings) bool {
+		s.Collect++
+		return true
+	})
+	for want, until := settings.Collect, time.Now().Add(answerTimeout); err == nil && settings.Collected < want; {
+		if time.Now().After(until) {
+			if _, running, err := s.Exists(ctx, collectorPath); err != nil || !running {
+				return settings, fmt.Errorf("%w: no running master can access %s", ErrRefused, settings.URL)
+			}
+			until = time.Now().Add(answerTimeout)
+		}
+		settings, err = poll(ctx, s)
+	}
+	if err == nil && settings.Error != "" {
+		err = fmt.Errorf("the garbage collection failed: %s", settings.Error)
+	}
+	return settings, err
+}

@@ -1,0 +1,178 @@
+package blobstore
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"path"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/internal/blob"
+	"github.com/mwqueue/mw/task"
+)
+
+// ZooKeeper has no attempt records for array elements, so the records are in the store. They are
+// grouped into segments, whose keys show the range of positions that they cover.
+
+// An Element is the record of one attempt of an array element.
+type Element struct {
+	Position int `json:"element"`
+	Number   int `json:"attempt"`
+	task.Attempt
+}
+
+// IsAfter reports whether e is a later attempt of its element than other.
+func (e Element) IsAfter(other Element) bool {
+	return cmp.Or(cmp.Compare(e.Number, other.Number), e.Started.Compare(other.Started)) > 0
+}
+
+// A Segment is a blob with records of elements that ran on one worker.
+type Segment struct {
+	Worker   string    `json:"worker"`
+	Elements []Element `json:"elements,omitempty"`
+
+	// Silent lists the elements that succeeded without output, as the position, the attempt number,
+	// the start in Unix microseconds, and the duration in microseconds.
+	Silent [][4]int64 `json:"silent,omitempty"`
+}
+
+const (
+	// segmentBlock is the number of positions whose segments share a directory. It bounds the
+	// listing that a reader needs.
+	segmentBlock = 10_000
+
+	maxSegmentBytes = 256 << 20
+)
+
+func segmentDir(namespace string, block int) string {
+	return fmt.Sprintf("%s/elements/%d", namespace, block)
+}
+
+// PutSegment uploads the records of a segment, as one blob per block of positions.
+func PutSegment(ctx context.Context, store blob.Store, namespace string, all Segment) error {
+	type part struct {
+		Segment
+		first, last int
+	}
+	parts := map[int]*part{}
+	partOf := func(position int) *part {
+		p := parts[position/segmentBlock]
+		if p == nil {
+			p = &part{Segment{Worker: all.Worker}, position, position}
+			parts[position/segmentBlock] = p
+		}
+		p.first, p.last = min(p.first, position), max(p.last, position)
+		return p
+	}
+	for _, e := range all.Elements {
+		p := partOf(e.Position)
+		p.Elements = append(p.Elements, e)
+	}
+	for _, e := range all.Silent {
+		p := partOf(int(e[0]))
+		p.Silent = append(p.Silent, e)
+	}
+	for block, p := range parts {
+		data := encode(p.Segment)
+		key := fmt.Sprintf("%s/%d-%d.%s", segmentDir(namespace, block), p.first, p.last, blob.Sum(data))
+		if err := store.Put(ctx, key, blob.Bytes(data)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// An ElementReader looks up the records of one array's elements, in ascending order of position. It
+// is not safe for concurrent use.
+type ElementReader struct {
+	store     blob.Store
+	namespace string
+	last      int
+
+	block   int             // the block whose segments have been listed; -1 before the first lookup
+	unread  []segmentKey    // sorted by first position
+	records map[int]Element // the latest attempts in the segments that have been read
+}
+
+type segmentKey struct {
+	key         string
+	first, last int
+}
+
+// NewElementReader returns a reader for the positions up to last.
+func NewElementReader(store blob.Store, namespace string, last int) *ElementReader {
+	return &ElementReader{store: store, namespace: namespace, last: last, block: -1}
+}
+
+// Find returns the latest attempt of an element, and reports whether the store has a record.
+func (r *ElementReader) Find(ctx context.Context, position int) (e Element, found bool, err error) {
+	if block := position / segmentBlock; block != r.block {
+		if err := r.list(ctx, block); err != nil {
+			return e, false, err
+		}
+	}
+	for len(r.unread) > 0 && r.unread[0].first <= position {
+		if err := r.readAhead(ctx, position); err != nil {
+			return e, false, err
+		}
+	}
+	e, found = r.records[position]
+	delete(r.records, position)
+	return e, found, nil
+}
+
+func (r *ElementReader) list(ctx context.Context, block int) error {
+	keys, err := r.store.List(ctx, segmentDir(r.namespace, block))
+	if err != nil {
+		return err
+	}
+	r.block, r.unread, r.records = block, nil, map[int]Element{}
+	for _, key := range keys {
+		s := segmentKey{key: key}
+		if _, err := fmt.Sscanf(path.Base(key), "%d-%d.", &s.first, &s.last); err == nil && s.first <= r.last {
+			r.unread = append(r.unread, s)
+		}
+	}
+	slices.SortFunc(r.unread, func(a, b segmentKey) int { return cmp.Compare(a.first, b.first) })
+	return nil
+}
+
+// readAhead downloads the next segments in parallel, and keeps the records from the given position on.
+func (r *ElementReader) readAhead(ctx context.Context, from int) error {
+	r.unread = slices.DeleteFunc(r.unread, func(s segmentKey) bool { return s.last < from })
+	segments := make([]Segment, min(len(r.unread), Concurrency))
+	g, ctx := errgroup.WithContext(ctx)
+	for i := range segments {
+		g.Go(func() error {
+			key := r.unread[i].key
+			data, err := r.store.ReadAll(ctx, key, maxSegmentBytes)
+			if err == nil && json.Unmarshal(data, &segments[i]) != nil {
+				err = fmt.Errorf("blob %s: %w", key, blob.ErrMalformed)
+			}
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	r.unread = r.unread[len(segments):]
+	for _, s := range segments {
+		for _, e := range s.Silent {
+			started := time.UnixMicro(e[2]).UTC()
+			s.Elements = append(s.Elements, Element{int(e[0]), int(e[1]), task.Attempt{
+				Outcome: task.OutcomeDone, Started: started, Ended: started.Add(time.Duration(e[3]) * time.Microsecond),
+			}})
+		}
+		for _, e := range s.Elements {
+			e.Worker, e.Artifacts.Namespace = s.Worker, r.namespace
+			if had, ok := r.records[e.Position]; e.Position >= from && (!ok || e.IsAfter(had)) {
+				r.records[e.Position] = e
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,269 @@
+package blobstore
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/direct"
+	"github.com/mwqueue/mw/internal/blob"
+	"github.com/mwqueue/mw/task"
+)
+
+// A Client is a [blob.Backend] for the store that the cluster is configured with. It is safe for
+// concurrent use.
+type Client struct {
+	session func(context.Context) (*coordinator.Session, error)
+	servers []string // the addresses of ZooKeeper
+
+	watched atomic.Pointer[Settings] // nil unless Watch is running
+	route   atomic.Pointer[route]    // nil before the first request, and after a failed request
+	routing chan struct{}            // capacity 1; a cancellable mutex that is held while a route is chosen
+
+	hadStore atomic.Bool // the latest settings that Watch received have a store
+
+	mu       sync.Mutex // protects the fields below
+	uploaded int64      // the bytes that this client has stored since the time in measured
+	measured time.Time
+}
+
+// A route is the way in which a process accesses a store: directly, or through one master.
+type route struct {
+	blob.Backend
+	root      Location
+	transport *http.Transport // nil for direct access
+}
+
+func (r *route) close() {
+	if r != nil && r.transport != nil {
+		r.transport.CloseIdleConnections()
+	}
+}
+
+// NewClient returns a client that reads the settings through the sessions that the given function
+// returns. The servers are the addresses of ZooKeeper.
+func NewClient(session func(context.Context) (*coordinator.Session, error), servers []string) *Client {
+	return &Client{session: session, servers: servers, routing: make(chan struct{}, 1)}
+}
+
+// Close closes the client's idle connections.
+func (c *Client) Close() { c.route.Swap(nil).close() }
+
+// Store returns a store that retries failed requests for the given time.
+func (c *Client) Store(patience time.Duration) blob.Store {
+	return blob.Store{Backend: c, Patience: patience}
+}
+
+// Watch keeps the settings in memory until ctx or the session ends.
+func (c *Client) Watch(ctx context.Context, s *coordinator.Session) {
+	defer c.watched.Store(nil)
+	for data := range s.FollowData(ctx, Path) {
+		settings := parseSettings(data.Bytes)
+		c.hadStore.Store(settings.URL != "")
+		c.watched.Store(&settings)
+	}
+}
+
+// HasStore reports whether the cluster has a store. If the settings cannot be read, it answers from
+// the latest settings that [Client.Watch] received.
+func (c *Client) HasStore(ctx context.Context) bool {
+	settings, err := c.Settings(ctx)
+	return settings.URL != "" || err != nil && c.hadStore.Load()
+}
+
+// Admit returns [ErrNoStore] or [ErrOverBudget] unless the store accepts this many more bytes. It
+// counts the latest measured usage, plus this client's uploads since then.
+func (c *Client) Admit(ctx context.Context, size int64) error {
+	settings, err := c.Require(ctx)
+	if err != nil {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !settings.Measured.Equal(c.measured) {
+		c.uploaded, c.measured = 0, settings.Measured
+	}
+	settings.Bytes += c.uploaded
+	return settings.admit(size)
+}
+
+// Settings returns the store's settings. Their URL is empty if the cluster has no store.
+func (c *Client) Settings(ctx context.Context) (Settings, error) {
+	if watched := c.watched.Load(); watched != nil {
+		return *watched, nil
+	}
+	return c.readSettings(ctx)
+}
+
+func (c *Client) readSettings(ctx context.Context) (settings Settings, err error) {
+	err = c.withSession(ctx, func(s *coordinator.Session) error {
+		data, _, err := s.Get(ctx, Path)
+		if settings = parseSettings(data); errors.Is(err, coordinator.ErrNoNode) {
+			return nil
+		}
+		return err
+	})
+	return settings, err
+}
+
+// Require is like [Client.Settings], but returns [ErrNoStore] if the cluster has no store.
+func (c *Client) Require(ctx context.Context) (Settings, error) {
+	settings, err := c.Settings(ctx)
+	if err != nil || settings.URL != "" {
+		return settings, err
+	}
+	err = c.withSession(ctx, func(s *coordinator.Session) error {
+		// The first master of "mw dev" creates the store before it is elected, so wait briefly.
+		starting, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		_ = s.AwaitExists(starting, task.MasterPath)
+		return s.Sync(ctx, "/")
+	})
+	if err == nil {
+		settings, err = c.readSettings(ctx)
+	}
+	if err == nil && settings.URL == "" {
+		err = ErrNoStore
+	}
+	return settings, err
+}
+
+// withSession calls f with a session, and marks the errors after which a retry may succeed.
+func (c *Client) withSession(ctx context.Context, f func(*coordinator.Session) error) error {
+	s, err := c.session(ctx)
+	if err == nil {
+		err = f(s)
+	}
+	for _, transient := range []error{coordinator.ErrSessionLost, coordinator.ErrNoServer, coordinator.ErrTryLater, coordinator.ErrUnknownOutcome} {
+		if errors.Is(err, transient) {
+			return blob.Unavailable(err)
+		}
+	}
+	return err
+}
+
+// do sends one request to the store.
+func (c *Client) do(ctx context.Context, request func(blob.Backend) error) error {
+	r, err := c.currentRoute(ctx)
+	if err != nil {
+		return err
+	}
+	if err = request(r); err != nil && !errors.Is(err, blob.ErrNotFound) && ctx.Err() == nil && c.route.CompareAndSwap(r, nil) {
+		r.close()
+	}
+	return err
+}
+
+func (c *Client) currentRoute(ctx context.Context) (*route, error) {
+	settings, err := c.Require(ctx)
+	if err != nil {
+		return nil, err
+	}
+	select {
+	case c.routing <- struct{}{}:
+		defer func() { <-c.routing }()
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	root := settings.root()
+	if r := c.route.Load(); r != nil && r.root == root {
+		return r, nil
+	}
+	r := &route{root: root}
+	var directErr error
+	if r.Backend, directErr = openBackend(ctx, root, false); directErr != nil {
+		err = c.withSession(ctx, func(s *coordinator.Session) error { return c.routeThroughMaster(ctx, s, r) })
+		if err != nil && root.isS3() && OpenS3 != nil {
+			return nil, blob.Unavailable(directErr)
+		}
+		if err != nil {
+			return nil, blob.Unavailable(err)
+		}
+	}
+	c.route.Swap(r).close()
+	return r, nil
+}
+
+// A serverRecord is the data of a master's znode under serversPath.
+type serverRecord struct {
+	Root   string      `json:"root"` // the URL of the store that the master serves
+	Direct task.Direct `json:"direct"`
+}
+
+// routeThroughMaster sets r's back end to a master that serves the store and responds.
+func (c *Client) routeThroughMaster(ctx context.Context, s *coordinator.Session, r *route) error {
+	names, _, err := s.Children(ctx, serversPath)
+	if err != nil {
+		return err
+	}
+	key, _, err := s.Get(ctx, uploadKeyPath)
+	if err != nil && !errors.Is(err, coordinator.ErrNoAuth) { // viewers only download
+		return err
+	}
+	failure := fmt.Errorf("no running master can access %s", r.root.URL)
+	for _, name := range names {
+		var server serverRecord
+		if data, _, err := s.Get(ctx, serversPath+"/"+name); err != nil || json.Unmarshal(data, &server) != nil || server.Root != r.root.URL {
+			continue
+		}
+		t := direct.Transport(server.Direct, direct.Addrs(server.Direct, s.LocalAddr(), c.servers)...)
+		t.DisableKeepAlives, t.MaxIdleConnsPerHost, t.IdleConnTimeout = false, Concurrency, 2*time.Second
+		t.ResponseHeaderTimeout = 0 // blob.Store detects stalls
+		r.Backend, r.transport = &blob.Remote{Transport: t, URL: "http://localhost", UploadKey: string(key)}, t
+		probing, cancel := context.WithTimeout(ctx, probeTimeout)
+		_, err := r.Size(probing, blob.Key(inputsDir, blob.Sum(nil)))
+		if cancel(); err == nil || errors.Is(err, blob.ErrNotFound) {
+			return nil
+		}
+		r.close()
+		failure = fmt.Errorf("%w (master at %s)", err, server.Direct.Addr)
+	}
+	return failure
+}
+
+// Concurrency is the number of blobs that one operation transfers in parallel.
+const Concurrency = 8
+
+// Put implements [blob.Backend].
+func (c *Client) Put(ctx context.Context, key string, size int64, r io.Reader) error {
+	err := c.do(ctx, func(b blob.Backend) error { return b.Put(ctx, key, size, r) })
+	if err == nil {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.uploaded += size
+	}
+	return err
+}
+
+// Get implements [blob.Backend].
+func (c *Client) Get(ctx context.Context, key string, offset int64) (r io.ReadCloser, err error) {
+	err = c.do(ctx, func(b blob.Backend) error {
+		r, err = b.Get(ctx, key, offset)
+		return err
+	})
+	return r, err
+}
+
+// Size implements [blob.Backend].
+func (c *Client) Size(ctx context.Context, key string) (size int64, err error) {
+	err = c.do(ctx, func(b blob.Backend) error {
+		size, err = b.Size(ctx, key)
+		return err
+	})
+	return size, err
+}
+
+// List implements [blob.Backend].
+func (c *Client) List(ctx context.Context, path string, yield func(blob.Object)) error {
+	return c.do(ctx, func(b blob.Backend) error { return b.List(ctx, path, yield) })
+}
+
+// Delete implements [blob.Backend]. It always fails, because only a [Service] deletes objects.
+func (c *Client) Delete(context.Context, string) error { return errors.ErrUnsupported }

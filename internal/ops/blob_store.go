@@ -1,0 +1,233 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/internal/blob"
+	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/internal/inputs"
+	"github.com/mwqueue/mw/submit"
+)
+
+// Blobs manages the blob store, and transfers inputs and files. [Upload] combines the operations on
+// inputs in the required order.
+type Blobs interface {
+	BlobStore(ctx context.Context) (StoreInfo, error)
+	ConfigureStore(ctx context.Context, change blobstore.Change) (StoreInfo, error)
+	CollectGarbage(ctx context.Context) (StoreInfo, error)
+
+	PinInput(ctx context.Context, ref blob.Ref, isManifest bool) (namespace string, err error)
+	MissingInputs(ctx context.Context, refs []blob.Ref) ([]blob.Ref, error)
+	PutInput(ctx context.Context, ref blob.Ref, source blob.Source) error
+
+	ReadFiles(ctx context.Context, r submit.Result, read func(submit.File, io.Reader) error) error
+	ElementFiles(ctx context.Context, s Selection, how FileOptions, read func(submit.File, io.Reader) error) error
+}
+
+// StoreInfo describes the blob store. Its URL is empty if the cluster has no store.
+type StoreInfo struct {
+	blobstore.Location
+	ID     string `json:"id,omitempty"` // The cluster's subdirectory of the location.
+	Budget int64  `json:"budget"`       // In bytes. 0 means no limit.
+	blobstore.Usage
+}
+
+func newStoreInfo(s blobstore.Settings, err error) (StoreInfo, error) {
+	return StoreInfo{s.Location, s.ID, s.Budget, s.Usage}, err
+}
+
+// BlobStore returns the store's settings, and its usage at the latest garbage collection.
+func (d Direct) BlobStore(ctx context.Context) (StoreInfo, error) {
+	s, err := d.Blobs().Require(ctx)
+	if errors.Is(err, blobstore.ErrNoStore) {
+		err = nil
+	}
+	return newStoreInfo(s, err)
+}
+
+// ConfigureStore sets the store's location or budget. See [blobstore.Client.Configure].
+func (d Direct) ConfigureStore(ctx context.Context, change blobstore.Change) (StoreInfo, error) {
+	if l := change.Location; l != nil && *l != (blobstore.Location{}) {
+		if err := l.Check(); err != nil {
+			return StoreInfo{}, InvalidError(err.Error())
+		}
+		if err := d.RequireBlobSupport(ctx); err != nil {
+			return StoreInfo{}, err
+		}
+	} else if _, err := d.Blobs().Require(ctx); err != nil {
+		return StoreInfo{}, err
+	}
+	if change.Budget != nil && *change.Budget < 0 {
+		return StoreInfo{}, InvalidError("the budget must not be negative")
+	}
+	return newStoreInfo(d.Blobs().Configure(ctx, change))
+}
+
+// CollectGarbage runs a garbage collection on a master, and waits for it.
+func (d Direct) CollectGarbage(ctx context.Context) (StoreInfo, error) {
+	return newStoreInfo(d.Blobs().Collect(ctx))
+}
+
+func checkRefs(refs ...blob.Ref) error {
+	if i := slices.IndexFunc(refs, func(r blob.Ref) bool { return !r.Valid() }); i >= 0 {
+		return InvalidError(fmt.Sprintf("%.100q is not a blob reference: want a SHA-256 in hex, a dash and a size", refs[i]))
+	}
+	return nil
+}
+
+// PinInput protects an input from garbage collection for an hour, and returns the caller's
+// namespace. See [blobstore.Client.Pin].
+func (d Direct) PinInput(ctx context.Context, ref blob.Ref, isManifest bool) (namespace string, err error) {
+	if err := checkRefs(ref); err != nil {
+		return "", err
+	}
+	namespace = blobstore.NamespaceOf(ctx)
+	return namespace, d.Blobs().Pin(ctx, blobstore.Root{Key: blobstore.InputKey(namespace, ref), Manifest: isManifest})
+}
+
+// MissingInputs returns the blobs that the caller's namespace lacks. The error wraps
+// [blobstore.ErrOverBudget] if they do not fit into the store.
+func (d Direct) MissingInputs(ctx context.Context, refs []blob.Ref) ([]blob.Ref, error) {
+	if err := checkRefs(refs...); err != nil {
+		return nil, err
+	}
+	namespace := blobstore.NamespaceOf(ctx)
+	keys, err := d.Blobs().Missing(ctx, views(refs, func(r blob.Ref) string { return blobstore.InputKey(namespace, r) }))
+	if err != nil {
+		return nil, err
+	}
+	missing := views(keys, blob.RefOf)
+	return missing, d.Blobs().Admit(ctx, totalSize(missing))
+}
+
+func totalSize(refs []blob.Ref) (size int64) {
+	for _, ref := range refs {
+		size += min(ref.Size(), 1<<45) // prevents an overflow
+	}
+	return size
+}
+
+// PutInput uploads a blob to the caller's namespace.
+func (d Direct) PutInput(ctx context.Context, ref blob.Ref, source blob.Source) error {
+	if err := checkRefs(ref); err != nil {
+		return err
+	}
+	if err := d.Blobs().Admit(ctx, ref.Size()); err != nil {
+		return err
+	}
+	return d.Blobs().Store(blobstore.ClientPatience).Put(ctx, blobstore.InputKey(blobstore.NamespaceOf(ctx), ref), source)
+}
+
+// MaxMissingInputs is the number of blobs that one call of MissingInputs should check.
+const MaxMissingInputs = 1000
+
+// UploadProgress receives the progress of an [Upload]. Its functions must be safe for concurrent use.
+type UploadProgress struct {
+	Expect func(blobs int, bytes int64) // called before files are uploaded
+	Sent   func(bytes int)              // the number is negative when a transfer restarts
+}
+
+// Upload stores the parts of an input that the store lacks, and returns the input's namespace. The
+// input is then protected from garbage collection for an hour.
+func Upload(ctx context.Context, q Blobs, set inputs.Set, progress UploadProgress) (namespace string, err error) {
+	if namespace, err = q.PinInput(ctx, set.Root.Ref, set.IsManifest); err != nil {
+		return "", err
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	uploaded := make(chan struct{})
+	g.Go(func() error {
+		defer close(uploaded)
+		if !set.IsManifest {
+			return uploadMissing(ctx, q, []inputs.Blob{set.Root}, progress)
+		}
+		// The manifest comes first, because it extends the pin to the files.
+		if err := uploadMissing(ctx, q, []inputs.Blob{set.Root}, UploadProgress{func(int, int64) {}, func(int) {}}); err != nil {
+			return err
+		}
+		return uploadMissing(ctx, q, set.Files, progress)
+	})
+	g.Go(func() error {
+		for {
+			select {
+			case <-uploaded:
+				return nil
+			case <-time.After(blobstore.PinLifetime / 6):
+			}
+			if _, err := q.PinInput(ctx, set.Root.Ref, set.IsManifest); err != nil {
+				return err
+			}
+		}
+	})
+	return namespace, g.Wait()
+}
+
+func uploadMissing(ctx context.Context, q Blobs, blobs []inputs.Blob, progress UploadProgress) error {
+	var missing []blob.Ref
+	byRef := make(map[blob.Ref]inputs.Blob)
+	for some := range slices.Chunk(blobs, MaxMissingInputs) {
+		refs, err := q.MissingInputs(ctx, views(some, func(b inputs.Blob) blob.Ref {
+			byRef[b.Ref] = b
+			return b.Ref
+		}))
+		if missing = append(missing, refs...); err != nil {
+			return err
+		}
+	}
+	progress.Expect(len(missing), totalSize(missing))
+	g, uploading := errgroup.WithContext(ctx)
+	g.SetLimit(blobstore.Concurrency)
+	for _, ref := range missing {
+		if b, ok := byRef[ref]; ok && uploading.Err() == nil {
+			g.Go(func() error { return uploadOne(uploading, q, b, progress.Sent) })
+		}
+	}
+	return cmp.Or(g.Wait(), context.Cause(ctx))
+}
+
+func uploadOne(ctx context.Context, q Blobs, b inputs.Blob, sent func(int)) error {
+	var count atomic.Int64
+	err := q.PutInput(ctx, b.Ref, func() (io.ReadCloser, error) {
+		sent(-int(count.Swap(0)))
+		r, err := b.Source()
+		return struct {
+			io.Reader
+			io.Closer
+		}{&blob.CountingReader{Context: ctx, Reader: r, Count: func(n int) { count.Add(int64(n)); sent(n) }}, r}, err
+	})
+	if errors.Is(err, blob.ErrMismatch) {
+		return fmt.Errorf("%s changed during the upload; submit the task again", b.Name)
+	}
+	if err != nil {
+		return fmt.Errorf("upload %s: %w", b.Name, err)
+	}
+	return nil
+}
+
+// ReadFiles passes the files of the attempt that r describes to the read function.
+func (d Direct) ReadFiles(ctx context.Context, r submit.Result, read func(submit.File, io.Reader) error) error {
+	return d.Handle(r.ID).ReadFiles(ctx, r, read)
+}
+
+// FileOptions selects how the files of array elements are read.
+type FileOptions struct {
+	PerElement bool `json:"per_element,omitempty"` // Put each element's files in a directory that is named after its number.
+	Contents   bool `json:"contents,omitempty"`    // Read the contents, not only the names.
+}
+
+// ElementFiles passes the files of the selected elements to the read function. See
+// [submit.Array.ElementFiles].
+func (d Direct) ElementFiles(ctx context.Context, s Selection, how FileOptions, read func(submit.File, io.Reader) error) error {
+	if err := d.load(ctx, &s); err != nil {
+		return err
+	}
+	return s.array.ElementFiles(ctx, s.progress, s.Ranges, how.PerElement, how.Contents, read)
+}

@@ -1,0 +1,97 @@
+package task
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/mwqueue/mw/internal/blob"
+)
+
+// Inputs refers to data in the cluster's blob store that a task receives. A reference has the form
+// "<SHA-256 in hex>-<size>".
+type Inputs struct {
+	// Namespace is the part of the store that holds the blobs. Each user with a token has a
+	// separate namespace.
+	Namespace string `json:"namespace,omitempty"`
+
+	// Files refers to a manifest of the files that are placed in the scratch directory.
+	Files string `json:"files,omitempty"`
+
+	// ElementPaths are paths with placeholders, which select the files of one array element from
+	// the manifest ElementFiles.
+	ElementFiles string   `json:"element_files,omitempty"`
+	ElementPaths []string `json:"element_paths,omitempty"`
+
+	// Inherit places the files that the task's dependencies left in the scratch directory.
+	Inherit bool `json:"inherit,omitempty"`
+
+	// Stdin refers to the command's standard input.
+	Stdin string `json:"stdin,omitempty"`
+
+	// Arguments refers to a JSON object whose fields "argv" and "payload" replace those of the spec.
+	Arguments string `json:"arguments,omitempty"`
+}
+
+// wordInputs is the capability to use a blob store.
+const wordInputs = "inputs"
+
+// blobstorePath is the root of the blob store's znodes.
+const blobstorePath = "/blobstore"
+
+func (s Spec) validateInputs() error {
+	if s.OnSuccess != nil && s.OnSuccess.Inputs != nil || s.OnFailure != nil && s.OnFailure.Inputs != nil {
+		return errors.New("task: spec: a hook cannot have inputs")
+	}
+	in := s.Inputs
+	if in == nil {
+		return nil
+	}
+	hasFiles := in.Files != "" || in.ElementFiles != "" || in.Inherit
+	switch {
+	case s.Control != "":
+		return errors.New("task: spec: a control request cannot have inputs")
+	case s.Handler != "" && (hasFiles || in.Stdin != ""):
+		return errors.New("task: spec: input files and stdin are only allowed for commands")
+	case hasFiles && s.Dir != "":
+		return errors.New("task: spec: input files are placed in a scratch directory, so the task cannot have a dir")
+	case in.Stdin != "" && len(s.Stdin) > 0:
+		return errors.New("task: spec: set either stdin or inputs.stdin, not both")
+	case (in.ElementFiles == "") != (len(in.ElementPaths) == 0) || in.ElementFiles != "" && s.Array == nil:
+		return errors.New("task: spec: inputs.element_files and inputs.element_paths require each other and an array")
+	case cmp.Or(in.Files, in.ElementFiles, in.Stdin, in.Arguments) != "" && (!blob.ValidPath(in.Namespace) || strings.ContainsAny(in.Namespace, "/.")):
+		return fmt.Errorf("task: spec: inputs: %.80q is not a valid namespace", in.Namespace)
+	}
+	for _, ref := range []string{in.Files, in.ElementFiles, in.Stdin, in.Arguments} {
+		if ref != "" && !blob.Ref(ref).Valid() {
+			return fmt.Errorf("task: spec: inputs: %.100q is not a blob reference: want a SHA-256 in hex, a dash and a size", ref)
+		}
+	}
+	return checkText(strings.Join(in.ElementPaths, "/"))
+}
+
+// Artifacts refers to the data of an attempt that is in the cluster's blob store. See [Inputs] for
+// the form of a reference.
+type Artifacts struct {
+	Namespace string `json:"namespace,omitempty"` // the part of the store that belongs to the task
+	Stdout    string `json:"stdout,omitempty"`
+	Stderr    string `json:"stderr,omitempty"`
+	Result    string `json:"result,omitempty"`
+	Files     string `json:"files,omitempty"` // refers to a manifest
+
+	// StdoutStart and StderrStart are the numbers of bytes that the worker had discarded from the
+	// start of each stream.
+	StdoutStart int64 `json:"stdout_start,omitempty"`
+	StderrStart int64 `json:"stderr_start,omitempty"`
+}
+
+// valid reports whether the references are well formed, which also bounds their size.
+func (a Artifacts) valid() bool {
+	for _, ref := range []string{a.Stdout, a.Stderr, a.Result, a.Files} {
+		if ref != "" && !blob.Ref(ref).Valid() {
+			return false
+		}
+	}
+	return blob.ValidPath(a.Namespace)
+}

@@ -1,0 +1,332 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/internal/blob"
+	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/worker/account"
+	"github.com/mwqueue/mw/worker/guard"
+)
+
+// An attempt is reported only after its artifacts are in the blob store. A successful attempt waits
+// for an unavailable store until the task is cancelled or expires, or the worker stops.
+
+const (
+	// The history keeps output and results up to these sizes, so they need no upload.
+	historyOutput, historyResult = 512, 1 << 10
+
+	// failedUploadTime is how long an unsuccessful attempt waits for an unavailable store.
+	failedUploadTime = time.Minute
+
+	// lastUploadTime is the time for an upload that starts after its attempt was stopped.
+	lastUploadTime = 3 * time.Second
+)
+
+// hasStore reports whether the cluster has a blob store, even for an attempt that was stopped.
+func (b *blobAccess) hasStore(ctx context.Context) bool {
+	return b.HasStore(context.WithoutCancel(ctx))
+}
+
+// resultLimit returns the maximum size of a result.
+func (b *blobAccess) resultLimit(ctx context.Context) int {
+	if b.hasStore(ctx) {
+		return blobstore.MaxValue
+	}
+	return task.MaxResult
+}
+
+// showTransfer displays a text as the attempt's progress, until the returned function is called.
+func (a *attempt) showTransfer(text string) (hide func()) {
+	shown := make(chan struct{})
+	timer := time.AfterFunc(time.Second, func() {
+		defer close(shown)
+		a.progress.Say(0, text)
+	})
+	return func() {
+		if !timer.Stop() {
+			<-shown
+			a.progress.Clear()
+		}
+	}
+}
+
+// An upload is the set of blobs that an attempt is about to store.
+type upload map[blob.Ref]blob.Source
+
+// add hashes the source and returns its reference.
+func (u upload) add(ctx context.Context, source blob.Source) (blob.Ref, error) {
+	r, err := source()
+	if err != nil {
+		return "", err
+	}
+	defer r.Close()
+	ref, err := blob.Hash(&blob.CountingReader{Context: ctx, Reader: r})
+	if err == nil {
+		u[ref] = source
+	}
+	return ref, err
+}
+
+// uploadContext returns a context that outlives live by the attempt's grace period.
+func (w *Worker) uploadContext(live context.Context, a *attempt) (ctx context.Context, cancel func()) {
+	grace := w.grace(a)
+	if live.Err() != nil {
+		grace = min(grace, lastUploadTime)
+	}
+	ctx, end := context.WithCancelCause(context.WithoutCancel(live))
+	stop := context.AfterFunc(live, func() {
+		_ = ctxtime.Sleep(ctx, grace)
+		end(context.Cause(live))
+	})
+	return ctx, func() { stop(); end(nil) }
+}
+
+// storeArtifacts uploads the blobs that the collect function adds, and reports whether it succeeded.
+// Otherwise it records the reason in r.
+func (w *Worker) storeArtifacts(live context.Context, a *attempt, r *task.Attempt, what string, collect func(context.Context, upload) error) bool {
+	ctx, cancel := w.uploadContext(live, a)
+	defer cancel()
+	defer a.showTransfer("uploading " + what + " to the blob store")()
+	blobs, namespace := make(upload), blobstore.TaskNamespace(a.tree, a.task)
+	err := collect(ctx, blobs)
+	for began, warned := time.Now(), false; err == nil; {
+		err = w.blobs.putAll(ctx, namespace, blobs)
+		if _, unreadable := errors.AsType[*blob.SourceError](err); err == nil || unreadable || ctx.Err() != nil ||
+			errors.Is(err, blobstore.ErrNoStore) || errors.Is(err, blobstore.ErrOverBudget) ||
+			r.Outcome != task.OutcomeDone && time.Since(began) > failedUploadTime {
+			break
+		}
+		if !a.expires.IsZero() && time.Now().After(a.expires) {
+			r.Outcome = task.OutcomeExpired
+			break
+		}
+		if !warned {
+			w.cfg.Log.Warn().Str("task", string(a.displayID())).Err(err).Msg("cannot upload artifacts to the blob store; retrying")
+			warned = true
+		}
+		err = ctxtime.Sleep(ctx, time.Second)
+	}
+	if err == nil {
+		r.Artifacts.Namespace = namespace
+		return true
+	}
+	if ctx.Err() != nil && r.Outcome == task.OutcomeDone {
+		r.Outcome = outcomeOf(context.Cause(ctx))
+	}
+	if !errors.Is(err, blobstore.ErrNoStore) {
+		r.Warning = strings.TrimPrefix(fmt.Sprintf("%s; %s not uploaded: %.500s", r.Warning, what, err), "; ")
+	}
+	return false
+}
+
+// uploadPatience is how long one round of uploads is retried.
+const uploadPatience = 3 * time.Second
+
+func (b *blobAccess) putAll(ctx context.Context, namespace string, blobs upload) error {
+	var size int64
+	for ref := range blobs {
+		size += ref.Size()
+	}
+	if err := b.Admit(ctx, size); err != nil {
+		return err
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(blobstore.Concurrency)
+	for ref, source := range blobs {
+		g.Go(func() error {
+			return cmp.Or(context.Cause(ctx), b.Store(uploadPatience).Put(ctx, blob.Key(namespace, ref), source))
+		})
+	}
+	return g.Wait()
+}
+
+// storeFiles uploads the files that a command left in its scratch directory, and keeps a copy on the
+// worker if it fits. It reports whether the store has the files.
+func (w *Worker) storeFiles(live context.Context, a *attempt, dir string, r *task.Attempt) bool {
+	if info, err := os.Lstat(dir); err != nil || !info.IsDir() || !w.blobs.hasStore(live) {
+		return false
+	}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return false
+	}
+	defer root.Close()
+	var manifest blob.Ref
+	files := 0
+	if !w.storeArtifacts(live, a, r, "files", func(ctx context.Context, u upload) error {
+		m, err := scanArtifacts(ctx, root, u)
+		for _, e := range m {
+			if !e.Mode().IsDir() {
+				files++
+			}
+		}
+		data := m.Encode()
+		if len(data) > blob.MaxManifestBytes {
+			return errors.New("the list of files is too long")
+		}
+		if err == nil && files > 0 {
+			manifest, err = u.add(ctx, blob.Bytes(data))
+		}
+		return err
+	}) {
+		return false
+	}
+	if r.Files, r.Artifacts.Files = files, string(manifest); files == 0 {
+		r.Artifacts = task.Artifacts{}
+	}
+	_, _ = w.dir.outputs.KeepFiles(live, a.output(), dir) // for clients that cannot use the store
+	return true
+}
+
+// scanArtifacts returns the manifest of a scratch directory, and adds its files to u. Like
+// [output.Store.KeepFiles], it skips special files and files that the command could not read.
+func scanArtifacts(ctx context.Context, root *os.Root, u upload) (blob.Manifest, error) {
+	top, err := root.Stat(".")
+	if err != nil {
+		return nil, err
+	}
+	var entries []blob.Entry
+	var visit func(name string) error
+	visit = func(name string) error {
+		info, err := root.Lstat(name)
+		if err != nil {
+			return err
+		}
+		e := blob.Entry{Path: blob.Name(name), Perm: info.Mode().Perm(), Modified: info.ModTime().Unix()}
+		switch {
+		case info.IsDir():
+		case info.Mode().Type() == fs.ModeSymlink:
+			var target string
+			target, err = root.Readlink(name)
+			e.Link = blob.Name(target)
+		case info.Mode().IsRegular():
+			e.Blob, err = u.add(ctx, func() (io.ReadCloser, error) { return openArtifact(root, top, name) })
+		default:
+			return nil
+		}
+		if err == nil && name != "." {
+			if entries = append(entries, e); len(entries) > blob.MaxEntries {
+				return fmt.Errorf("more than %d files", blob.MaxEntries)
+			}
+		}
+		if err != nil || !info.IsDir() {
+			return err
+		}
+		children, err := readNames(root, name)
+		for _, child := range children {
+			if err := visit(strings.TrimPrefix(name+"/", "./") + child); err != nil && !errors.Is(err, fs.ErrPermission) {
+				return err
+			}
+		}
+		return err
+	}
+	if err := visit("."); err != nil {
+		return nil, err
+	}
+	return blob.NewManifest(entries)
+}
+
+// readNames lists a directory. Unlike package io/fs, it accepts names that are not UTF-8.
+func readNames(root *os.Root, dir string) ([]string, error) {
+	f, err := root.OpenFile(dir, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return f.Readdirnames(0)
+}
+
+// openArtifact opens a file of a scratch directory, which another command may have replaced.
+func openArtifact(root *os.Root, top fs.FileInfo, name string) (io.ReadCloser, error) {
+	f, err := root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return nil, err
+	}
+	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() || !account.MayRead(top, info) {
+		return nil, errors.Join(cmp.Or(err, fs.ErrPermission), f.Close())
+	}
+	return f, nil
+}
+
+// storeOutput uploads the parts of an attempt's output and result that its record will not keep. A
+// result that is too large for the record fails the attempt unless it was uploaded.
+func (w *Worker) storeOutput(live context.Context, a *attempt, r *task.Attempt) {
+	stdoutKept, stderrKept, resultKept := int64(historyOutput), int64(historyOutput), historyResult
+	if a.unit != nil { // the whole record of an element is in the store
+		stdoutKept, stderrKept, resultKept = int64(len(r.Stdout)), int64(len(r.Stderr)), task.MaxResult
+	}
+	if r.StdoutBytes <= stdoutKept && r.StderrBytes <= stderrKept && len(r.Result) <= resultKept {
+		return
+	}
+	var refs struct{ stdout, stderr, result blob.Ref }
+	var stdoutStart, stderrStart int64
+	if w.blobs.hasStore(live) && w.storeArtifacts(live, a, r, "output", func(ctx context.Context, u upload) (err error) {
+		if r.StdoutBytes > stdoutKept {
+			refs.stdout, stdoutStart, err = w.addStream(ctx, u, a, "stdout", r.Stdout, r.StdoutBytes)
+		}
+		if r.StderrBytes > stderrKept && err == nil {
+			refs.stderr, stderrStart, err = w.addStream(ctx, u, a, "stderr", r.Stderr, r.StderrBytes)
+		}
+		if len(r.Result) > resultKept && err == nil {
+			refs.result, err = u.add(ctx, blob.Bytes(r.Result))
+		}
+		return err
+	}) {
+		r.Artifacts.Stdout, r.Artifacts.Stderr, r.Artifacts.Result = string(refs.stdout), string(refs.stderr), string(refs.result)
+		r.Artifacts.StdoutStart, r.Artifacts.StderrStart = stdoutStart, stderrStart
+	}
+	if size := len(r.Result); size > task.MaxResult {
+		if r.Result = nil; r.Artifacts.Result != "" {
+			r.ResultBytes = size
+			return
+		}
+		r.Error = strings.TrimPrefix(r.Error+"; "+errLongResult(int64(size), task.MaxResult).Error(), "; ")
+		if r.Outcome == task.OutcomeDone {
+			r.Outcome = task.OutcomeFailed
+		}
+	}
+}
+
+// addStream adds the part of an output stream that the worker has, and returns that part's offset.
+func (w *Worker) addStream(ctx context.Context, u upload, a *attempt, stream string, tail []byte, total int64) (ref blob.Ref, start int64, err error) {
+	source, start := blob.Bytes(tail), total-int64(len(tail))
+	if start > 0 {
+		path := w.dir.outputs.Path(a.output(), stream)
+		if f, err := os.Open(path); err == nil {
+			offset := guard.Start(f)
+			_ = f.Close()
+			source, start = fileSection(path, offset, total-offset), offset
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return "", 0, err
+		}
+	}
+	ref, err = u.add(ctx, source)
+	return ref, start, err
+}
+
+func fileSection(path string, offset, length int64) blob.Source {
+	return func() (io.ReadCloser, error) {
+		f, err := os.Open(path)
+		if err != nil {
+			return nil, err
+		}
+		return struct {
+			io.Reader
+			io.Closer
+		}{io.NewSectionReader(f, offset, length), f}, nil
+	}
+}

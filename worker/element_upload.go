@@ -1,0 +1,142 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/worker/output"
+	"github.com/mwqueue/mw/worker/turns"
+)
+
+// The records of array elements are uploaded before the elements are reported. The exception is an
+// element that succeeded without output. Its record holds only times, so it is uploaded in the
+// background, and an unavailable store does not delay such an array.
+
+// A segmentKey identifies the records that can share a segment.
+type segmentKey struct{ namespace, instance string }
+
+// silentElements holds the records that wait for a background upload.
+type silentElements struct {
+	added chan struct{} // capacity 1
+
+	mu      sync.Mutex // protects the fields below
+	pending map[segmentKey][][4]int64
+	count   int
+}
+
+const (
+	// silentInterval is the minimum time between background uploads.
+	silentInterval = 250 * time.Millisecond
+
+	// maxSilent limits the pending records. Further records stay only on the worker.
+	maxSilent = 200_000
+)
+
+func (s *silentElements) add(key segmentKey, records [][4]int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(records) == 0 || s.count > maxSilent {
+		return
+	}
+	if s.pending == nil {
+		s.pending = make(map[segmentKey][][4]int64)
+	}
+	s.pending[key], s.count = append(s.pending[key], records...), s.count+len(records)
+	select {
+	case s.added <- struct{}{}:
+	default:
+	}
+}
+
+func (s *silentElements) take() (pending map[segmentKey][][4]int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	pending, s.pending, s.count = s.pending, nil, 0
+	return pending
+}
+
+// uploadElements stores the records of elements that are about to be reported. After an error, the
+// caller must not report the elements.
+func (b *blobAccess) uploadElements(ctx context.Context, finished map[*turns.Turn][]output.Element) error {
+	if !b.hasStore(ctx) {
+		return nil
+	}
+	segments := make(map[segmentKey]blobstore.Segment)
+	for t, elements := range finished {
+		key := segmentKey{blobstore.TaskNamespace(t.Tree, t.Unit.Task.TaskID()), t.Instance}
+		s := segments[key]
+		for _, e := range elements {
+			if e.Record == nil {
+				s.Silent = append(s.Silent, [4]int64{int64(e.Position), int64(e.Number), e.Started.UnixMicro(), e.Took.Microseconds()})
+				continue
+			}
+			r := *e.Record
+			r.Worker, r.Addr, r.Artifacts.Namespace = "", "", "" // readers restore the worker and the namespace
+			s.Elements = append(s.Elements, blobstore.Element{Position: e.Position, Number: e.Number, Attempt: r})
+		}
+		s.Worker = t.Instance
+		segments[key] = s
+	}
+	var g errgroup.Group
+	g.SetLimit(blobstore.Concurrency)
+	for key, s := range segments {
+		if len(s.Elements) == 0 {
+			b.silent.add(key, s.Silent)
+			continue
+		}
+		g.Go(func() error { return b.putSegment(ctx, key.namespace, s) })
+	}
+	return g.Wait()
+}
+
+// putSegment uploads a segment, unless the store is turned off or over its budget.
+func (b *blobAccess) putSegment(ctx context.Context, namespace string, s blobstore.Segment) error {
+	err := b.Admit(ctx, 1)
+	if err == nil {
+		err = blobstore.PutSegment(ctx, b.Store(uploadPatience), namespace, s)
+	}
+	if errors.Is(err, blobstore.ErrNoStore) || errors.Is(err, blobstore.ErrOverBudget) {
+		return nil
+	}
+	return err
+}
+
+// uploadSilentElements uploads pending records until ctx is done.
+func (b *blobAccess) uploadSilentElements(ctx context.Context) {
+	for ctx.Err() == nil {
+		select {
+		case <-b.silent.added:
+			b.flushSilentElements(ctx)
+			_ = ctxtime.Sleep(ctx, silentInterval)
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (b *blobAccess) flushSilentElements(ctx context.Context) {
+	for key, records := range b.silent.take() {
+		if b.putSegment(ctx, key.namespace, blobstore.Segment{Worker: key.instance, Silent: records}) != nil {
+			b.silent.add(key, records)
+		}
+	}
+}
+
+// serve connects the worker to the store through a session, until ctx is done. It then makes a last
+// attempt to upload the pending records.
+func (b *blobAccess) serve(ctx context.Context, s *coordinator.Session) {
+	var wg sync.WaitGroup
+	wg.Go(func() { b.Watch(ctx, s) })
+	b.uploadSilentElements(ctx)
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	b.flushSilentElements(last)
+	wg.Wait()
+	b.Close()
+}

@@ -1,0 +1,336 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/blob"
+	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// downloadPatience is how long an attempt waits for an unavailable store. The worker then hands the
+// task back.
+const downloadPatience = time.Minute
+
+// blobAccess holds a worker's connection to the blob store, and its caches.
+type blobAccess struct {
+	*blobstore.Client
+	session atomic.Pointer[coordinator.Session] // of the current or latest instance
+	cache   *blob.Cache
+
+	manifests memo[blob.Manifest]
+	arguments memo[blobstore.Arguments]
+	inherited memo[*fileList]
+
+	silent silentElements
+}
+
+// A memo keeps the few most recently loaded values, because consecutive attempts often share them.
+// It is safe for concurrent use.
+type memo[T any] struct {
+	mu      sync.Mutex
+	entries []memoEntry[T] // oldest first
+}
+
+type memoEntry[T any] struct {
+	key   string
+	value T
+}
+
+const memoSize = 4
+
+func (m *memo[T]) get(key string, load func() (T, error)) (T, error) {
+	m.mu.Lock()
+	entries := m.entries
+	m.mu.Unlock()
+	for _, e := range entries {
+		if e.key == key {
+			return e.value, nil
+		}
+	}
+	value, err := load()
+	if err == nil {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.entries = append(slices.Clone(m.entries[max(0, len(m.entries)+1-memoSize):]), memoEntry[T]{key, value})
+	}
+	return value, err
+}
+
+func newBlobAccess(cfg *Config) *blobAccess {
+	b := &blobAccess{cache: blob.NewCache(filepath.Join(cfg.Dir, cacheDir), cfg.InputCache)}
+	b.silent.added = make(chan struct{}, 1)
+	b.Client = blobstore.NewClient(func(context.Context) (*coordinator.Session, error) {
+		if s := b.session.Load(); s != nil {
+			return s, nil
+		}
+		return nil, coordinator.ErrNoServer
+	}, cfg.Coordinator.Servers)
+	return b
+}
+
+// cacheDir is the subdirectory of the data directory that holds downloaded inputs.
+const cacheDir = "inputs"
+
+// isPermanentInputError reports whether no worker could obtain an input.
+func isPermanentInputError(err error) bool {
+	_, conflict := errors.AsType[*blob.ConflictError](err)
+	return conflict || missingResult(err) != nil || slices.ContainsFunc(
+		[]error{blob.ErrNotFound, blob.ErrMismatch, blob.ErrMalformed, blobstore.ErrNoStore, syscall.ENAMETOOLONG},
+		func(permanent error) bool { return errors.Is(err, permanent) })
+}
+
+// inputFailure decides the outcome of an attempt whose inputs could not be provided. See
+// start_errors.go.
+func inputFailure(ctx context.Context, err error) (task.Attempt, error) {
+	err = fmt.Errorf("download the inputs: %w", err)
+	_, isLocal := errors.AsType[*os.PathError](err)
+	switch cause := context.Cause(ctx); {
+	case errors.Is(cause, ErrTimedOut):
+		return task.Attempt{Outcome: task.OutcomeTimedOut, Error: "the timeout was reached during the download of the inputs"}, nil
+	case cause != nil:
+		return launchFailure(cause, err)
+	case isPermanentInputError(err):
+		return startFailure(&startError{exitNotExecutable, err})
+	case isLocal && !errors.Is(err, blob.ErrUnavailable): // for example, the inputs do not fit on this worker's disk
+		return startFailure(cannotStartHere(exitNotExecutable, err))
+	}
+	return task.Attempt{}, err
+}
+
+// loadArguments returns the spec with the arguments that were too large for its znode.
+func (b *blobAccess) loadArguments(ctx context.Context, spec task.Spec) (task.Spec, error) {
+	if !hasStoredArguments(spec) {
+		return spec, nil
+	}
+	in := *spec.Inputs
+	key := blobstore.InputKey(in.Namespace, in.Arguments)
+	args, err := b.arguments.get(key, func() (args blobstore.Arguments, err error) {
+		data, err := b.Store(downloadPatience).ReadAll(ctx, key, blobstore.MaxValue)
+		if err == nil && json.Unmarshal(data, &args) != nil {
+			err = fmt.Errorf("blob %s: %w", key, blob.ErrMalformed)
+		}
+		return args, err
+	})
+	if err != nil {
+		return spec, err
+	}
+	in.Arguments = ""
+	spec.Inputs, spec.Argv, spec.Payload = &in, args.Argv, slices.Clone(args.Payload)
+	if err := spec.Validate(); err != nil {
+		return spec, fmt.Errorf("blob %s: %w: %v", key, blob.ErrMalformed, err)
+	}
+	return spec, nil
+}
+
+func hasStoredArguments(spec task.Spec) bool {
+	return spec.Inputs != nil && spec.Inputs.Arguments != ""
+}
+
+// A fileList collects the entries of several manifests, whose blobs may be in different namespaces.
+type fileList struct {
+	entries []blob.Entry
+	keys    map[blob.Ref]string
+}
+
+// add adds a manifest whose blobs are in the given namespace.
+func (l *fileList) add(m blob.Manifest, key func(blob.Ref) string) {
+	if l.keys == nil {
+		l.keys = make(map[blob.Ref]string)
+	}
+	l.entries = append(l.entries, m...)
+	for _, e := range m {
+		if e.Blob != "" {
+			l.keys[e.Blob] = key(e.Blob)
+		}
+	}
+}
+
+// neverRanIf returns errNeverRan if ctx is done, and otherwise nil.
+func neverRanIf(ctx context.Context) error {
+	if ctx.Err() != nil {
+		return errNeverRan
+	}
+	return nil
+}
+
+// withArguments returns a copy of the attempt whose spec has its stored arguments.
+func (w *Worker) withArguments(ctx context.Context, a *attempt) (_ *attempt, err error) {
+	if a.fault != nil || !hasStoredArguments(a.spec) {
+		return a, nil
+	}
+	loaded := *a
+	loaded.spec, err = w.blobs.loadArguments(ctx, a.spec)
+	return &loaded, err
+}
+
+// fillElement is like [array.Fill], but also expands the placeholders in the paths of inputs.
+func fillElement(spec task.Spec, position int, value json.RawMessage) (task.Spec, error) {
+	spec, err := array.Fill(spec, position, value)
+	if err != nil || spec.Inputs == nil || len(spec.Inputs.ElementPaths) == 0 {
+		return spec, err
+	}
+	in := *spec.Inputs
+	filled, err := array.Fill(task.Spec{Array: spec.Array, Argv: in.ElementPaths}, position, value)
+	in.ElementPaths, spec.Inputs = filled.Argv, &in
+	return spec, err
+}
+
+// listInputs returns the files that an attempt receives, in the order of a manifest.
+func (w *Worker) listInputs(ctx context.Context, a *attempt) (l fileList, err error) {
+	in := a.spec.Inputs
+	key := func(ref blob.Ref) string { return blobstore.InputKey(in.Namespace, ref) }
+	read := func(ref string) (blob.Manifest, error) {
+		if ref == "" {
+			return nil, nil
+		}
+		return w.blobs.manifests.get(key(blob.Ref(ref)), func() (blob.Manifest, error) {
+			return w.blobs.Store(downloadPatience).ReadManifest(ctx, key(blob.Ref(ref)))
+		})
+	}
+	shared, err := read(in.Files)
+	if err != nil {
+		return l, err
+	}
+	l.add(shared, key)
+	groups, err := read(in.ElementFiles)
+	if err != nil {
+		return l, err
+	}
+	for _, path := range in.ElementPaths {
+		group := blobstore.ElementGroup(path)
+		if _, found := slices.BinarySearchFunc(groups, blob.Name(group), func(e blob.Entry, n blob.Name) int { return cmp.Compare(e.Path, n) }); !found {
+			return l, fmt.Errorf("%.200q was %w", path, blob.ErrNotFound)
+		}
+		l.add(groups.Below(group), key)
+	}
+	if in.Inherit {
+		inherited, err := w.blobs.inherited.get(a.tree+"/"+string(a.task), func() (*fileList, error) { return w.dependencyReader(a).listFiles(ctx, a.spec.After) })
+		if err != nil {
+			return l, err
+		}
+		l.add(inherited.entries, func(ref blob.Ref) string { return inherited.keys[ref] })
+	}
+	l.entries, err = blob.NewManifest(l.entries)
+	return l, err
+}
+
+// placedInputs records the state of the inputs in a scratch directory before the command started.
+type placedInputs struct {
+	root    *os.Root
+	entries []blob.Entry
+	stats   []unix.Stat_t // by index; set only for regular files
+}
+
+// placeInputs copies an attempt's input files into its scratch directory. It returns nil if there
+// are none. Otherwise the caller must close the result's root, even after an error.
+func (w *Worker) placeInputs(ctx context.Context, a *attempt, dir string) (p *placedInputs, err error) {
+	if a.spec.Inputs == nil {
+		return nil, nil
+	}
+	defer a.showTransfer("downloading inputs")()
+	l, err := w.listInputs(ctx, a)
+	if err != nil || len(l.entries) == 0 {
+		return nil, err
+	}
+	p = &placedInputs{entries: l.entries, stats: make([]unix.Stat_t, len(l.entries))}
+	if p.root, err = os.OpenRoot(dir); err != nil {
+		return nil, err
+	}
+	modified := time.Now().Add(-2 * time.Second) // any write by the command changes this time
+	g, copying := errgroup.WithContext(ctx)
+	g.SetLimit(blobstore.Concurrency)
+	for i := 0; i < len(p.entries) && err == nil && copying.Err() == nil; i++ {
+		switch e := p.entries[i]; {
+		case e.Blob != "":
+			g.Go(func() error { return w.placeFile(copying, a, p.root, e, l.keys[e.Blob], modified, &p.stats[i]) })
+			continue
+		case e.Link != "":
+			err = p.root.Symlink(string(e.Link), string(e.Path))
+		default:
+			err = p.root.Mkdir(string(e.Path), e.Perm|0o700)
+		}
+		if user := a.runAs().Credential(); user != nil && err == nil {
+			err = p.root.Lchown(string(p.entries[i].Path), int(user.Uid), int(user.Gid))
+		}
+	}
+	return p, cmp.Or(g.Wait(), err, ctx.Err())
+}
+
+func (w *Worker) placeFile(ctx context.Context, a *attempt, root *os.Root, e blob.Entry, key string, modified time.Time, stat *unix.Stat_t) error {
+	f, err := root.OpenFile(string(e.Path), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	err = w.blobs.cache.Copy(ctx, w.blobs.Store(downloadPatience), key, f)
+	if user := a.runAs().Credential(); user != nil && err == nil {
+		err = f.Chown(int(user.Uid), int(user.Gid))
+	}
+	if err == nil {
+		err = cmp.Or(f.Chmod(e.Perm|0o400), root.Chtimes(string(e.Path), modified, modified), unix.Fstat(int(f.Fd()), stat))
+	}
+	if err = cmp.Or(err, f.Close()); err != nil {
+		return fmt.Errorf("%s: %w", e.Path, err)
+	}
+	return nil
+}
+
+// removeUnchanged removes the inputs that the command has not changed, so that they are not kept as
+// the task's files. A directory stays if it is not empty.
+func (p *placedInputs) removeUnchanged() {
+	for i, e := range slices.Backward(p.entries) {
+		name := string(e.Path)
+		info, err := p.root.Lstat(name)
+		unchanged := err == nil && info.Mode().Type() == e.Mode().Type()
+		switch {
+		case unchanged && e.Blob != "":
+			unchanged = isUnchanged(p.root, name, &p.stats[i])
+		case unchanged && e.Link != "":
+			target, _ := p.root.Readlink(name)
+			unchanged = target == string(e.Link)
+		}
+		if unchanged {
+			_ = p.root.Remove(name)
+		}
+	}
+}
+
+func isUnchanged(root *os.Root, name string, before *unix.Stat_t) bool {
+	f, err := root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	var now unix.Stat_t
+	return unix.Fstat(int(f.Fd()), &now) == nil && now.Ino == before.Ino && now.Size == before.Size && now.Mtim == before.Mtim && now.Ctim == before.Ctim
+}
+
+// downloadStdin writes a stdin from the store to a file, and returns the path. The caller must
+// remove the file, even after an error.
+func (w *Worker) downloadStdin(ctx context.Context, a *attempt) (path string, err error) {
+	defer a.showTransfer("downloading stdin")()
+	path = w.dir.attemptPath(a, stdinSuffix)
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err != nil {
+		return path, err
+	}
+	in := a.spec.Inputs
+	err = w.blobs.cache.Copy(ctx, w.blobs.Store(downloadPatience), blobstore.InputKey(in.Namespace, in.Stdin), f)
+	return path, cmp.Or(err, f.Close(), a.runAs().Own(path))
+}
