@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -87,6 +88,12 @@ func testMemberData(t *testing.T, r recorded) {
 	}
 	c := start(t, mwtest.Config{Binary: program, Dir: dir})
 	got := dumpTree(t, c.Servers())
+	if !recording() {
+		// The restore deletes an ephemeral znode with a zxid that grows with the backup's age. The
+		// recordings have the zxid of a backup without an age.
+		root, rest, _ := strings.Cut(got, "\n")
+		got = regexp.MustCompile(`Pzxid:\d{15,}`).ReplaceAllString(root, fmt.Sprint("Pzxid:", 0x1_0001_0000_0001)) + "\n" + rest
+	}
 	if r == compat.Released && !recording() {
 		// A backup made by release a6edfd5 lacks the last write, which created the ephemeral znode
 		// /guest. A backup made by the working tree includes /guest, and the restore deletes it.
