@@ -27,7 +27,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-var crashAll = flag.Bool("crash.all", false, "make TestCrashAtEveryWrite try all four faults at every write, including writes that only occur during recovery")
+var crashAll = flag.Bool("crash.all", false, "make TestLongCrashAtEveryWrite try all four faults at every write, including writes that only occur during recovery")
 
 const virtualTimeout = 5 * time.Second
 
@@ -39,7 +39,7 @@ const virtualTimeout = 5 * time.Second
 //
 // [task.Accesses] lists the kinds of writes that must occur, so a new kind of znode fails this test
 // until a step of the scenario writes it.
-func TestCrashAtEveryWrite(t *testing.T) {
+func TestLongCrashAtEveryWrite(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs about 50 scenarios; not tested: crashes and pauses at each write")
 	}
