@@ -13,8 +13,9 @@ import (
 func TestNoPackageTakesLongToStart(t *testing.T) {
 	const most = 400 // the limit on allocations per package
 	known := map[string]int{
-		"github.com/gdamore/encoding":        1200, // a dependency of the terminal library
-		"github.com/russross/blackfriday/v2": 1000, // excluded from release builds by the urfave_cli_no_docs tag
+		"github.com/gdamore/encoding":              1200, // a dependency of the terminal library
+		"github.com/minio/minio-go/v7/pkg/s3utils": 2000, // the S3 library compiles its patterns at start-up
+		"github.com/russross/blackfriday/v2":       1000, // excluded from release builds by the urfave_cli_no_docs tag
 	}
 	cmd := exec.Command("mw", "version")
 	cmd.Env = append(os.Environ(), "GODEBUG=inittrace=1")

@@ -7,10 +7,12 @@ package mask
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf16"
 )
 
 const (
@@ -59,7 +61,9 @@ func patterns(value string) []string {
 	trimmed := strings.TrimSpace(value)
 	inJSON, _ := json.Marshal(trimmed)
 	quoted := strconv.Quote(trimmed)
+	inPath := strings.ReplaceAll(url.QueryEscape(trimmed), "+", "%20")
 	all := []string{
+		inPath, strings.ReplaceAll(inPath, "%2F", "/"), asciiJSON(quoted[1 : len(quoted)-1]),
 		value, trimmed, string(inJSON[1 : len(inJSON)-1]), quoted[1 : len(quoted)-1], url.QueryEscape(trimmed),
 		strings.Join(strings.Fields(value), " "), // as printed by an unquoted "echo $VALUE"
 	}
@@ -69,6 +73,19 @@ func patterns(value string) []string {
 		}
 	}
 	return slices.DeleteFunc(all, func(pattern string) bool { return len(pattern) < MinLength })
+}
+
+// asciiJSON escapes the characters outside ASCII, as Python's json module does by default.
+func asciiJSON(text string) string {
+	var b strings.Builder
+	for _, unit := range utf16.Encode([]rune(text)) {
+		if unit < 0x80 {
+			b.WriteByte(byte(unit))
+		} else {
+			fmt.Fprintf(&b, `\u%04x`, unit)
+		}
+	}
+	return b.String()
 }
 
 func (m *Masker) insert(pattern string) {

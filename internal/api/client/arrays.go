@@ -120,6 +120,13 @@ func (p *positionSet) add(r array.Range) (fresh []array.Range) {
 
 // FollowElements implements [ops.Arrays].
 func (c *Client) FollowElements(ctx context.Context, s ops.Selection, ordered bool, finished func(ops.Selection) error) (submit.Result, error) {
+	if s.Shape.Count == 0 { // The callback needs the shape to convert positions to element numbers.
+		opened, err := call(ctx, c, api.SelectElements, elementQuery(ops.Selection{Ref: s.Ref}))
+		if err != nil {
+			return submit.Result{}, err
+		}
+		s.Shape = opened.Shape
+	}
 	var seen positionSet
 	in := api.FollowQuery{RefQuery: api.NewRefQuery(s.Ref), Ordered: ordered}
 	end, err := stream(ctx, c, api.FollowElements, fixed(in), func(batch api.FinishedElements) error {

@@ -13,11 +13,17 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
 )
 
 func (s *Server) routeOutput() {
 	handleDownload(s, api.GetResult, func(c *call, ctx context.Context, in api.TaskPath, w *liveWriter) error {
 		value, err := c.queue.ResultValue(ctx, in.ID)
+		if errors.Is(err, ops.ErrElementsGone) {
+			if _, arrayErr := c.queue.Array(ctx, in.ID); arrayErr == nil {
+				return invalidf("%s is a job array; read its results with POST /v1/tasks/%s/elements/results", in.ID, in.ID.Short())
+			}
+		}
 		if err == nil {
 			_, err = w.Write(value)
 		}
@@ -56,17 +62,19 @@ func (c *call) getOutput(ctx context.Context, in api.OutputRequest, w *liveWrite
 		_, err := c.copyOutput(ctx, in.OutputQuery, w)
 		return err
 	}
-	switch {
+	switch tasks, err := c.queue.Specs(ctx, []task.ID{in.ID}); {
+	case err != nil:
+		return err
+	case len(tasks) == 1 && tasks[0].Spec.Workflow != nil:
+		return invalidf("%s is a workflow, and only its steps have output", in.ID)
+	case len(tasks) == 1 && tasks[0].Spec.Array != nil && in.Element == nil:
+		return invalidf("%s is a job array; select one element with ?element=NUMBER", in.ID)
 	case in.Follow && (in.Range != "" || in.Attempt != 0 || in.Element != nil):
 		return invalidf("follow cannot be combined with a range, an attempt or an element")
 	case in.Follow:
 		return c.followOutput(ctx, in.OutputQuery, w)
 	case in.Element != nil:
 		write = func(w io.Writer) error { return c.copyElementOutput(ctx, in, w) }
-	default:
-		if _, err := c.queue.Array(ctx, in.ID); err == nil {
-			return invalidf("%s is a job array; select one element with ?element=NUMBER", in.ID)
-		}
 	}
 	if in.Range == "" {
 		return write(w)

@@ -60,6 +60,13 @@ func TestSubmit(t *testing.T) {
 	f.expect(200, "$HOME-2\n", "alice", "GET /v1/tasks/"+rows.Short()+"/output?element=2", "")
 	f.expect(200, `"total":2,"next":1`, "alice", "GET /v1/tasks/"+rows.Short()+"/elements?limit=1", "")
 	f.expect(400, "job array", "alice", "GET /v1/tasks/"+rows.Short()+"/output", "")
+	f.expect(400, "elements/results", "alice", "GET /v1/tasks/"+rows.Short()+"/result", "")
+	must(f.client("alice").FollowElements(t.Context(), ops.Selection{Ref: ops.Ref{ID: rows}}, true, func(s ops.Selection) error {
+		if name := s.ElementName(0); name != rows.Short()+".1" {
+			t.Errorf("the first element is called %s", name)
+		}
+		return nil
+	}))
 	lists := f.run("alice", `{"run":["echo","{2}"],"values":[["a","b"]]}`)
 	f.expect(200, "b\n", "alice", "GET /v1/tasks/"+lists.Short()+"/output?element=1", "")
 	words := f.run("alice", `{"run":"echo","values":["word"]}`)
