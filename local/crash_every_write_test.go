@@ -137,6 +137,10 @@ func runScenario(t *testing.T, faults []fault) (writes []string) {
 		if d.shell, err = coordinator.Connect(ctx, d.coordinator(d.server.Dial)); err != nil {
 			t.Fatal(err)
 		}
+		// A submit that precedes /keys recovers from a lost reply without writing to /keys.
+		if err := d.shell.AwaitExists(ctx, task.KeysPath); err != nil {
+			t.Fatal(err)
+		}
 		for _, part := range scenarioSteps {
 			d.client(ctx, part.name, part.do)
 		}

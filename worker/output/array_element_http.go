@@ -132,7 +132,7 @@ func (e logEntry) record() (task.Attempt, error) {
 		plain = task.ParseAttempt(r.bytes())
 		plain.Stdout, plain.Stderr = r.bytes(), r.bytes()
 	}
-	if plain.Started.IsZero() {
+	if plain.Started.IsZero() && plain.Outcome == task.OutcomeDone { // A record of the usage alone has no times.
 		plain.Started, plain.Ended = e.Started, e.Started.Add(e.Took)
 	}
 	plain.Worker = e.instance
