@@ -26,7 +26,7 @@ func TestInteropAPI(t *testing.T) {
 	testscript.Run(t, p)
 }
 
-// npmEnvironment returns the variables that tell npm where its registry and cache are.
+// npmEnvironment returns the variables that configure npm's registry and cache.
 func npmEnvironment() []string {
 	return slices.DeleteFunc(os.Environ(), func(pair string) bool {
 		name, _, _ := strings.Cut(strings.ToUpper(pair), "=")

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"strings"
@@ -102,7 +103,9 @@ func (d Direct) PutSchedule(ctx context.Context, name string, s task.Schedule) (
 		*stored = s
 		return nil
 	})
-	sameSpec := before.WithOwner(cmp.Or(before.Owner(), s.Owner())).Spec == s.Spec // gaining an owner is no difference
+	old, _ := task.ParseSpec([]byte(before.Spec))
+	old.Owner, old.Seal = cmp.Or(old.Owner, spec.Owner), spec.Seal // Gaining an owner or a seal is no difference.
+	sameSpec := bytes.Equal(old.Encode(), spec.Encode())
 	if err == nil && existed && (before.Cron != s.Cron || before.Zone != s.Zone || !sameSpec) {
 		replaced = new(newSchedule(submit.Schedule{Name: name, Schedule: before}))
 	}

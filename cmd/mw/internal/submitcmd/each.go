@@ -126,11 +126,6 @@ func runEach(c *cli.Context) error {
 	if err := script.complete(c, &spec, submit.Elements{}); err != nil {
 		return err
 	}
-	if c.Bool("stdin") {
-		if spec.Stdin, err = readStdin(c.Context); err != nil {
-			return err
-		}
-	}
 	if c.Bool("dry-run") {
 		return printCommands(console.EscapeOnTerminal(c.App.Writer), spec, blocks)
 	}
