@@ -66,10 +66,10 @@ func BenchmarkSubmit(b *testing.B) {
 	b.ReportMetric(keyed/direct, "keyed-http/native")
 }
 
-// BenchmarkWaiters measures the memory for 10,000 connections that wait for different tasks. The
-// figure includes the clients' sockets and the coordination server's watches.
+// BenchmarkWaiters measures the memory of connections that wait for different tasks. The figure
+// includes the clients' sockets and the coordination server's watches.
 func BenchmarkWaiters(b *testing.B) {
-	const waiters = 10_000
+	const waiters = 9_500 // Both ends of every connection fit within a limit of 20,000 open files.
 	f := newFixture(b)
 	specs := echoes(waiters)
 	for i := range specs {
@@ -94,7 +94,7 @@ func BenchmarkWaiters(b *testing.B) {
 		for end := time.Now().Add(20 * time.Second); time.Now().Before(end) || f.server.active.Load() < waiters; <-time.After(time.Second) {
 			peak = max(peak, inUse())
 		}
-		b.ReportMetric(peak-before, "MB")
+		b.ReportMetric((peak-before)*10_000/waiters, "MB/10000-waiters")
 		for _, conn := range conns {
 			conn.Close()
 		}
