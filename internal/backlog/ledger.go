@@ -12,7 +12,12 @@ type Ledger struct {
 	mu     sync.Mutex
 	record Record
 	own    map[Scope]*ownUsage
+	stale  int // the number of consecutive records that Update has ignored
 }
+
+// maxStale is the number of older records after which the task counter has really gone back, as it
+// does after a loss of data.
+const maxStale = 16
 
 type ownUsage struct {
 	inFlight Usage
@@ -20,11 +25,16 @@ type ownUsage struct {
 	next     uint32 // one more than the number of the last created task
 }
 
-// Update replaces the record.
+// Update replaces the record. It ignores an older record, which a concurrent read can deliver late:
+// the client's own submits that only the newer record includes would be counted nowhere.
 func (l *Ledger) Update(r Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.record = r
+	if len(r.Scopes) > 0 && len(l.record.Scopes) > 0 && int32(r.Next-l.record.Next) < 0 && l.stale < maxStale {
+		l.stale++
+		return
+	}
+	l.record, l.stale = r, 0
 	for scope, o := range l.own {
 		if unseen := int64(int32(o.next - r.Next)); unseen <= 0 {
 			o.created = Usage{}
