@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// ownerLimitReasons returns the pending reason for an owner who has reached their limit on running tasks.
+// ownerLimitReasons returns the pending reason if the owner's limit on running tasks is reached.
 func (o *Outlook) ownerLimitReasons() []Reason {
 	if o.place.OwnerLimit == 0 {
 		return nil

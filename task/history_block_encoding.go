@@ -108,7 +108,7 @@ func (f *Finished) shortenSpec(limit int) {
 	}.Encode())
 }
 
-// dropSpec discards the spec except for its owner, which decides who may read or remove the record.
+// dropSpec discards the spec. It keeps the owner, because permission checks need it.
 func (f *Finished) dropSpec() {
 	s, _ := f.Known()
 	f.Spec, f.SpecBytes = "", max(f.SpecBytes, len(f.Spec))

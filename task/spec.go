@@ -43,7 +43,7 @@ type Spec struct {
 	Owner string `json:"owner,omitempty"`
 
 	// Seal proves that Owner submitted the task. A master sets it for a task that arrives with a
-	// token. It becomes invalid if a field that determines what runs is changed.
+	// token. Changing a field that affects the task's execution invalidates the seal.
 	Seal string `json:"seal,omitempty"`
 
 	// Secrets maps environment variables to the names of stored secrets. The worker reads the values

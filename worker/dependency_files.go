@@ -17,7 +17,7 @@ import (
 )
 
 // listFiles returns the files that a task's dependencies left. It reads the same attempts as
-// [dependencyReader.write], so a successful retry stands in for a failed dependency.
+// [dependencyReader.write], so a retried dependency's files come from its successful retry.
 func (d dependencyReader) listFiles(ctx context.Context, after []task.After) (*fileList, error) {
 	if len(after) == 0 {
 		return nil, missingResultError("the task inherits the files of its dependencies, but has none")

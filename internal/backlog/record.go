@@ -60,7 +60,7 @@ func ScopesOf(t Task) [3]Scope {
 	return [...]Scope{{Kind: KindCluster}, {KindQueue, t.Queue}, {KindOwner, t.Owner}}
 }
 
-// anyOwner is the scope whose limit applies to each owner who has no entry.
+// anyOwner is the scope of the default limit. It applies to every owner without an entry.
 var anyOwner = Scope{KindOwner, owners.Default}
 
 // valueBlockBytes is the typical size of a full znode of array values.

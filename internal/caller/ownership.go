@@ -8,7 +8,7 @@ import (
 type inheritKey struct{}
 
 // Inheriting returns a context for submitting copies of stored specs, such as retries. The new tasks
-// keep the owners and idempotency keys of their specs, whoever the caller is.
+// keep the owners and idempotency keys of their specs. The caller's identity is ignored.
 func Inheriting(ctx context.Context) context.Context {
 	return context.WithValue(ctx, inheritKey{}, true)
 }

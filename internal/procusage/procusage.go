@@ -1,7 +1,7 @@
 // Package procusage measures the CPU time and the peak memory of a command and its descendants.
 //
-// The kernel reports both when a process is reaped, but its figures have two gaps: the memory is
-// that of the largest single process, and a descendant counts only if its parent waited for it. A
+// The kernel reports both when a process is reaped, but its figures have two gaps. The peak memory
+// covers only the largest process. A descendant is included only if its parent waited for it. A
 // [Sampler] fills these gaps by reading /proc while the command runs.
 package procusage
 

@@ -45,7 +45,7 @@ func startCluster(t *testing.T, slots int, handlers map[string]worker.Handler) *
 	return c
 }
 
-// connect replaces the client with one that has empty caches, like that of a new CLI process.
+// connect opens a new client. Its caches are empty, as in a new CLI process.
 func (c *cluster) connect() {
 	if c.queue != nil {
 		_ = c.queue.Close()

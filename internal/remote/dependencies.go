@@ -20,7 +20,7 @@ const entryBytes = 32
 
 // loadResults reads the results of a job's dependencies, and returns their size. If a result is
 // missing, it sets the job's fault. Remote workers lack the capability [task.WordAfterRetries], so
-// no retry stands in for a dependency.
+// the results never come from a dependency's retry.
 func (w *Worker) loadResults(ctx context.Context, j *job) (size int, err error) {
 	for _, a := range j.spec.After {
 		r, err := w.readResult(ctx, a)

@@ -1,8 +1,8 @@
 // Package seal proves that a task was submitted by its owner.
 //
 // Any client that can write to ZooKeeper can put any owner into a spec. When a master accepts a
-// task from a token's user, it therefore adds a seal: an HMAC over the owner and over everything
-// that determines what runs. Only masters and workers can read the [Key]. A worker verifies the
+// task from a token's user, it therefore adds a seal: an HMAC over the owner and all fields that
+// affect the task's execution. Only masters and workers can read the [Key]. A worker verifies the
 // seal before it reads the owner's secrets or switches to the owner's Unix account.
 //
 // A seal does not cover when and where a task runs, so retries and scheduled tasks inherit the seal

@@ -156,8 +156,8 @@ func (t *ownerTable) waitingLimitsVersion() (version int64) {
 // maxDefaultScopes caps the owners with the default limit in /backlog, so that the record fits into a znode.
 const maxDefaultScopes = 2000
 
-// waitingScopes returns the owners' limits on waiting tasks. Of the owners that inherit the default
-// limit, it lists those with the most waiting tasks.
+// waitingScopes returns the owners' limits on waiting tasks. An owner with the default limit is
+// listed only if it is among the owners with the most waiting tasks.
 func (t *ownerTable) waitingScopes(used map[limits.Scope]limits.Usage) (entries []limits.Entry) {
 	if t.waitingLimitsVersion() == 0 {
 		return nil

@@ -47,7 +47,7 @@ func TestInputsArePrivate(t *testing.T) {
 		}
 	}
 	if missing := must(bob.MissingInputs(ctx, []blob.Ref{secret.Ref})); len(missing) != 1 {
-		t.Error("bob can tell that the store has alice's blob")
+		t.Error("the response to bob reveals that alice's blob exists")
 	}
 	f.expect(422, "hash_mismatch", "bob", "PUT /v1/inputs/blobs/"+string(secret.Ref), "guess!", "Content-Type", api.MediaBytes)
 	if r := must(bob.Wait(ctx, must(bob.Submit(ctx, upload(bob))))); r.Status != task.StatusFailed || !strings.Contains(r.Last.Error, "not found") {

@@ -86,8 +86,8 @@ var samples = map[string]sample{
 // tokens "viewer" and "worker".
 var callers = []string{"", "worker", "viewer", "bob", "alice", "admin"}
 
-// TestRoles sends a valid request to every route with every role, and compares who is refused with
-// testdata/roles.txt. It also checks that every route succeeds for somebody, and that only the owner
+// TestRoles sends a valid request to every route with every role, and compares the refusals with
+// testdata/roles.txt. It also checks that every route succeeds for some role, and that only the owner
 // and administrators ever receive private data.
 func TestRoles(t *testing.T) {
 	t.Parallel()
@@ -116,7 +116,7 @@ func TestRoles(t *testing.T) {
 		}
 		return shared[kind]
 	}
-	rows := []string{"# Who may call each route. The viewer and worker tokens have the same owner as the task.\n# none worker viewer other owner admin"}
+	rows := []string{"# The permissions of each route. The viewer and worker tokens have the same owner as the task.\n# none worker viewer other owner admin"}
 	for _, op := range f.server.operations {
 		rows = append(rows, f.tryRoute(op, target))
 	}
