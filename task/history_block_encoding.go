@@ -102,7 +102,7 @@ func (f *Finished) shortenSpec(limit int) {
 		Key: firstBytes(s.Key, maxFinishedKey), Unique: s.Unique, KeyFor: s.KeyFor, Name: firstBytes(s.Name, maxFinishedText), Queue: firstBytes(s.Queue, maxFinishedText), RetryOf: ID(firstBytes(string(s.RetryOf), maxFinishedText)),
 		HookOf: ID(firstBytes(string(s.HookOf), maxFinishedText)), Owner: firstBytes(s.Owner, maxOwner),
 		Control: firstBytes(s.Control, maxFinishedText), Task: ID(firstBytes(string(s.Task), maxFinishedText)),
-		RetryRoot: ID(firstBytes(string(s.RetryRoot), maxFinishedText)), RetryPartial: s.RetryPartial,
+		RetryRoot: ID(firstBytes(string(s.RetryRoot), maxFinishedText)), RetryPartial: s.RetryPartial, RetryRemaining: s.RetryRemaining,
 		Workflow: s.Workflow.summary(), StepOf: ID(firstBytes(string(s.StepOf), maxFinishedText)), Step: firstBytes(s.Step, maxFinishedText),
 		Schedule: firstBytes(s.Schedule, maxFinishedText), ScheduledAt: s.ScheduledAt,
 	}.Encode())

@@ -77,7 +77,7 @@ func DigestSpec(data []byte) string {
 	if s, err := ParseSpec(data); err == nil {
 		s.Owner, s.Singleton = "", false
 		if s.RetryRoot != "" { // a retry that has taken over a unique key stands for its original
-			s.RetryOf, s.RetryRoot = "", ""
+			s.RetryOf, s.RetryRoot, s.RetryRemaining = "", "", false
 		}
 		if s.Source(EachItem) != "" { // the master rewrites these fields of a fan-out
 			s.Array, s.Requires = nil, nil

@@ -151,6 +151,10 @@ type Spec struct {
 	// any run. The success of such a task proves nothing about the first run.
 	RetryPartial bool `json:"retry_partial,omitempty"`
 
+	// RetryRemaining is set if none of the resubmitted elements had succeeded in any run. Once the first
+	// run has succeeded, the failure of such a task is irrelevant.
+	RetryRemaining bool `json:"retry_remaining,omitempty"`
+
 	// Singleton records that After includes the unfinished tasks with the same name, as with Slurm's
 	// --dependency=singleton. A retry of the task must wait for such tasks too.
 	Singleton bool `json:"singleton,omitempty"`
@@ -263,7 +267,7 @@ func (s *Spec) isSimple() bool {
 		!s.Unique && s.KeyFor == 0 && s.Env == nil && s.Dir == "" && s.Stdin == nil && s.Timeout == 0 && s.Priority == 0 &&
 		s.Queue == "" && s.On == nil && s.Needs == nil && s.After == nil && !s.Held && s.HeldWith == "" && s.Control == "" &&
 		s.Task == "" && s.Retries == 0 && s.Backoff == Backoff{} && s.RetryOn == nil && s.FailOn == nil && s.At.IsZero() &&
-		s.Delay == 0 && s.Expire == 0 && !s.AtMostOnce && s.Grace == 0 && s.MaxMemory == 0 && s.Array == nil && s.Schedule == "" && s.RetryOf == "" && s.RetryRoot == "" && !s.RetryPartial && !s.Singleton &&
+		s.Delay == 0 && s.Expire == 0 && !s.AtMostOnce && s.Grace == 0 && s.MaxMemory == 0 && s.Array == nil && s.Schedule == "" && s.RetryOf == "" && s.RetryRoot == "" && !s.RetryPartial && !s.RetryRemaining && !s.Singleton &&
 		s.OnSuccess == nil && s.OnFailure == nil && s.HookOf == "" && s.Requires == nil
 }
 
@@ -320,7 +324,7 @@ func (s Spec) Validate() error {
 // idempotency key, which belongs to the original task.
 func (s Spec) Again(id ID) Spec {
 	s.Key, s.Unique, s.KeyFor = "", false, 0
-	s.RetryOf, s.RetryRoot = id, cmp.Or(s.RetryRoot, s.RetryOf, id)
+	s.RetryOf, s.RetryRoot, s.RetryRemaining = id, cmp.Or(s.RetryRoot, s.RetryOf, id), false
 	s.Held, s.HeldWith, s.At, s.Delay = false, "", time.Time{}, 0 // a resubmitted task starts without waiting
 	return s
 }

@@ -415,14 +415,19 @@ func (d Direct) resubmitElements(ctx context.Context, s Selection, spec task.Spe
 	if i := slices.IndexFunc(whole, func(r retries.Run) bool { return r.Status == "" }); i >= 0 && spec.Array.Together > 0 {
 		return Ref{}, fmt.Errorf("%w, and a retry would exceed its concurrency limit of %d; wait for it first", NotEndedError(whole[i].ID), spec.Array.Together)
 	}
+	remaining := func(spans []retries.Span) []array.Range {
+		return retries.Ranges(spans, func(x retries.Span) bool { return x.Status != task.StatusDone })
+	}
 	includesRest := func(spans []retries.Span) bool {
-		rest := retries.Ranges(spans, func(x retries.Span) bool { return x.Status != task.StatusDone })
+		rest := remaining(spans)
 		return spans != nil && Count(retries.Intersect(rest, s.Ranges)) == Count(rest)
 	}
 	if old.Status == "" || !includesRest(old.Elements) {
 		spec.RetryOf = "" // The retry does not replace the old array.
 	}
-	spec.RetryPartial = (spec.RetryOf == "" || old.Partial) && (whole[0].Partial || !includesRest(whole.Outcome().Elements))
+	all := whole.Outcome().Elements
+	spec.RetryPartial = (spec.RetryOf == "" || old.Partial) && (whole[0].Partial || !includesRest(all))
+	spec.RetryRemaining = Count(retries.Intersect(remaining(all), s.Ranges)) == Count(s.Ranges)
 	shape, values, err := s.array.Again(ctx, s.Ranges)
 	if err != nil {
 		return Ref{}, err

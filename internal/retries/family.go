@@ -13,12 +13,13 @@ type Link struct {
 	Of   task.ID // [task.Spec].RetryOf
 	Root task.ID // [task.Spec].RetryRoot
 
-	Partial bool // [task.Spec].RetryPartial
+	Partial   bool // [task.Spec].RetryPartial
+	Remaining bool // [task.Spec].RetryRemaining
 }
 
 // LinkOf returns the link of a task.
 func LinkOf(id task.ID, spec task.Spec) Link {
-	return Link{id, spec.RetryOf, spec.RetryRoot, spec.RetryPartial}
+	return Link{id, spec.RetryOf, spec.RetryRoot, spec.RetryPartial, spec.RetryRemaining}
 }
 
 // IsRetry reports whether the task was submitted as a retry.

@@ -192,11 +192,20 @@ func (r Run) spans(isArray bool) []Span {
 // comparing the elements. Clients that do not set the root also mark partial retries as direct
 // retries, so the sizes must confirm the claim.
 func (r Run) replaces(old Run) bool {
+	if r.completes(old) {
+		return true
+	}
 	if r.Of != old.ID {
 		return false
 	}
 	n, all := r.Counts.All(), old.Counts.All()
 	return r.Root != "" || n > 0 && (n == all || n == all-old.Counts.Done)
+}
+
+// completes reports whether r includes every element that the family still lacked, and whether old
+// was an attempt at such elements only.
+func (r Run) completes(old Run) bool {
+	return r.Root == old.FamilyRoot() && !r.Partial && (old.Remaining || !old.IsRetry())
 }
 
 // repeats reports whether r is a retry of all elements of an array.

@@ -70,3 +70,19 @@ func TestResolveWithoutElements(t *testing.T) {
 		}
 	}
 }
+
+// A complete retry also settles an older partial retry whose elements have left the history, unless
+// that retry repeated elements that had already succeeded.
+func TestCompleteRetrySettlesExpiredPartialRetry(t *testing.T) {
+	const root = "task-0000000000"
+	for _, tt := range []struct {
+		remaining, laterIsPartial bool
+		want                      task.Status
+	}{{true, false, task.StatusDone}, {false, false, task.StatusFailed}, {true, true, task.StatusFailed}} {
+		old := Run{Link: Link{ID: "task-0000000002", Root: root, Partial: true, Remaining: tt.remaining}, IsArray: true, Status: task.StatusFailed}
+		later := Run{Link: Link{ID: "task-0000000008", Of: root, Root: root, Partial: tt.laterIsPartial}, IsArray: true, Status: task.StatusDone}
+		if got := Resolve(old, []Run{later}).Status; got != tt.want {
+			t.Errorf("%+v: got %q", tt, got)
+		}
+	}
+}

@@ -44,7 +44,7 @@ var specFields = map[string]fieldRule{
 	"seal": 0, // Submitting sets the seal.
 
 	"control": public, "task": public, "held_with": public, "schedule": public, "retry_of": public,
-	"retry_root": public, "retry_partial": public, "hook_of": public, "step_of": public, "step": public, "scheduled_at": public,
+	"retry_root": public, "retry_partial": public, "retry_remaining": public, "hook_of": public, "step_of": public, "step": public, "scheduled_at": public,
 }
 
 // specRules holds the JSON name and the rule of each field of [task.Spec], by index.
