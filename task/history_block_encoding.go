@@ -319,10 +319,10 @@ func (h *History) textLen() (n int) {
 	return n
 }
 
-// gzipWriters pools compressors, because each allocates nearly 1 MB. Level 3 is twice as fast as
-// the default level and produces 10% more data.
+// gzipWriters pools compressors, because each allocates about 1 MB. The fastest level produces up to
+// 7% more data than level 3, but does not clear 640 KiB of hash tables for every block.
 var gzipWriters = sync.Pool{New: func() any {
-	zw, _ := gzip.NewWriterLevel(nil, 3) // cannot fail: the level is valid
+	zw, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // cannot fail: the level is valid
 	return zw
 }}
 

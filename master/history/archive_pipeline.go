@@ -48,7 +48,7 @@ func (h *History) retireEarly(ctx context.Context, tasks []finished) (rest []fin
 	out = make([]board.Outcome, 0, len(tasks))
 	for len(tasks) > 0 {
 		n := 1
-		for n < len(tasks) && blockOf(tasks[n]) == blockOf(tasks[0]) {
+		for n < len(tasks) && blockOf(&tasks[n]) == blockOf(&tasks[0]) {
 			n++
 		}
 		rest = append(rest, p.sendBlock(ctx, tasks[:n])...)
@@ -62,7 +62,7 @@ func (h *History) retireEarly(ctx context.Context, tasks []finished) (rest []fin
 			}
 			continue
 		}
-		n := blockOf(s.tasks[0])
+		n := blockOf(&s.tasks[0])
 		h.total, h.protected[n] = s.total, protectedBlock{h.now(), s.block}
 		if at, found := slices.BinarySearch(h.blocks, n); !found {
 			h.blocks = slices.Insert(h.blocks, at, n)
@@ -77,7 +77,7 @@ func (h *History) retireEarly(ctx context.Context, tasks []finished) (rest []fin
 
 // sendBlock starts the transactions for tasks of one block, and returns the tasks that it did not send.
 func (p *pipeline) sendBlock(ctx context.Context, tasks []finished) (unsent []finished) {
-	n := blockOf(tasks[0])
+	n := blockOf(&tasks[0])
 	_, exists := slices.BinarySearch(p.h.blocks, n)
 	if exists || slices.ContainsFunc(tasks, func(t finished) bool { return !t.move.Early || len(t.children) >= retireOps }) {
 		return tasks

@@ -110,7 +110,7 @@ func (h *History) CarryOut(ctx context.Context, moves []board.Move) (out []board
 // retireAll retires tasks that are sorted by number, in as few transactions as possible.
 func (h *History) retireAll(ctx context.Context, tasks []finished) (out []board.Outcome, err error) {
 	for len(tasks) > 0 {
-		n, most := blockOf(tasks[0]), batchSize(tasks)
+		n, most := blockOf(&tasks[0]), batchSize(tasks)
 		more, err := h.retire(ctx, n, slices.Clone(tasks[:most]))
 		out = append(out, more...)
 		if err != nil {
@@ -137,18 +137,19 @@ func endsTerm(err error) bool {
 	return errors.Is(err, coordinator.ErrTermEnded) || errors.Is(err, coordinator.ErrUnknownOutcome)
 }
 
-func blockOf(t finished) task.Seq { return task.HistoryOf(t.move.Unit.Task) }
+func blockOf(t *finished) task.Seq { return task.HistoryOf(t.move.Unit.Task) }
 
 // batchSize returns how many tasks from the front of the list belong to the same history block and
 // fit into one transaction. The result is at least 1.
 func batchSize(tasks []finished) int {
 	ops := 0
-	for i, t := range tasks {
+	for i := range tasks {
+		t := &tasks[i]
 		ops += 1 + len(t.children)
 		if task.HasKeyNode(t.key.Key) {
 			ops++
 		}
-		if i > 0 && (ops > retireOps || blockOf(t) != blockOf(tasks[0])) {
+		if i > 0 && (ops > retireOps || blockOf(t) != blockOf(&tasks[0])) {
 			return i
 		}
 	}

@@ -82,7 +82,7 @@ func (h *History) trimArrays(ctx context.Context, needed map[board.Unit]bool) er
 		if len(tasks) == 0 {
 			continue
 		}
-		if _, err := h.retire(ctx, blockOf(tasks[0]), tasks); err != nil {
+		if _, err := h.retire(ctx, blockOf(&tasks[0]), tasks); err != nil {
 			return err
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sort"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -50,10 +51,12 @@ func (h *History) readFinished(ctx context.Context, moves []board.Move) (tasks [
 	}
 	wg.Wait()
 	readable := tasks[:0]
-	for i, t := range tasks {
+	for i := range tasks {
 		switch err := errs[i]; {
+		case err == nil && len(readable) == i:
+			readable = tasks[:i+1]
 		case err == nil:
-			readable = append(readable, t)
+			readable = append(readable, tasks[i])
 		case errors.Is(err, errNoTask):
 			out = append(out, board.Outcome{Move: moves[i], Result: board.Done})
 		case errors.Is(err, coordinator.ErrNoNode): // the task has no status, or has just been changed
@@ -67,7 +70,8 @@ func (h *History) readFinished(ctx context.Context, moves []board.Move) (tasks [
 }
 
 func sortByNumber(tasks []finished) {
-	slices.SortFunc(tasks, func(a, b finished) int { return a.move.Unit.Task.Compare(b.move.Unit.Task) })
+	// The elements are large, so compare them in place.
+	sort.Slice(tasks, func(i, j int) bool { return tasks[i].move.Unit.Task.Compare(tasks[j].move.Unit.Task) < 0 })
 }
 
 // readTasks reads the task of moves[i] into tasks[i], or stores the error in errs[i]. Nearly all

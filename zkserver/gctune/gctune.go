@@ -34,7 +34,7 @@ const (
 	targetInterval = time.Second / 2
 
 	initialHeadroom = 4 << 20 // used until the allocation rate is known
-	headroomPercent = 50      // minimum headroom as a percentage of the live heap; overrides maxHeadroom
+	headroomPercent = 25      // minimum headroom as a percentage of the live heap; overrides maxHeadroom
 )
 
 // A Tuner sets GOGC after each collection.

@@ -12,7 +12,7 @@ func TestGOGCDependsOnLiveHeap(t *testing.T) {
 		live, room uint64 // MiB
 		want       int
 	}{
-		{0, 32, 800}, {1, 32, 825}, {8, 32, 400}, {32, 32, 100}, {64, 32, 50}, {4 << 10, 32, 50}, {0, 2, 50}, {1, 2, 75}, {2, 2, 100}, {8, 2, 50},
+		{0, 32, 800}, {1, 32, 825}, {8, 32, 400}, {32, 32, 100}, {64, 32, 50}, {4 << 10, 32, 25}, {0, 2, 50}, {1, 2, 75}, {2, 2, 100}, {8, 2, 25},
 	} {
 		if got := percentFor(tt.live<<20, tt.room<<20); got != tt.want {
 			t.Errorf("%d MiB live, %d MiB headroom: GOGC = %d, want %d", tt.live, tt.room, got, tt.want)
