@@ -196,6 +196,23 @@ func ExampleKey() {
 	// true false
 }
 
+// A waiting task can be changed, and keeps its ID.
+func ExampleTask_Edit() {
+	var remind = mw.Define[string, mw.None]("remind")
+	t, err := remind.Submit(ctx, client, "alice", mw.In(24*time.Hour))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	err = t.Edit(ctx, mw.Priority(10), mw.In(time.Hour))
+	if errors.Is(err, mw.ErrStarted) {
+		fmt.Println("too late")
+	}
+	status, _ := t.Status(ctx)
+	fmt.Println(err, time.Until(status.Next).Round(time.Hour))
+	// Output: <nil> 1h0m0s
+}
+
 // Settings that have no option, such as resource requirements, are set in the spec.
 func ExampleSpec() {
 	var train = mw.Define[string, string]("train", mw.Spec(func(s *task.Spec) { s.Needs = task.Amounts{task.GPUs: 2} }))

@@ -44,6 +44,7 @@
 //	CancelRunning  delete /assign/W/T · create /assign/W/T.cancel          W stops T and reports it
 //	CancelLost     delete /assign/dead/T.cancel · create T's attempt (cancelled) · create T's status
 //	Confirm        create the request's status                             nothing remains to be done
+//	Edit           set T's spec, at the version that was just read
 //	Hold, Release  [delete T's hold znode] · create it · create the request's status
 //	Refuse         create T's attempt (failed) · create T's status         an invalid request, or an unsupported task
 //	SaveElements   delete T's merged reports · set or create T's progress-n, results-n and progress

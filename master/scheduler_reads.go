@@ -270,7 +270,7 @@ func (r reader) children(ctx context.Context, id task.ID, a board.Answer) board.
 			free = append(free, n)
 		}
 		a.Charged, a.NotBefore = attempt.Charged, starts
-		if attempt.Again > 0 {
+		if attempt.Again > 0 && !a.Spec.OverridesBackoff(n) {
 			a.NotBefore = stat.Ctime.Add(time.Duration(attempt.Again))
 		}
 	}

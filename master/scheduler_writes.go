@@ -40,9 +40,12 @@ type writer struct {
 func (w writer) execute(ctx context.Context, moves []board.Move) (out []board.Outcome, err error) {
 	var pause coordinator.Backoff
 	var emptied []string // assignments whose children were deleted
+	if moves, out, err = w.prepareEdits(ctx, moves); err != nil {
+		return out, err
+	}
 	hooks, err := w.hooksOf(ctx, moves)
 	if err != nil {
-		return nil, err
+		return out, err
 	}
 	for len(moves) > 0 {
 		b := w.batch(moves, hooks, time.Now().UTC())
@@ -177,6 +180,8 @@ type origin struct {
 	purpose purpose
 }
 
+// A purpose tells why an operation is in a batch. The purposes before other concern a worker, a hook or
+// a death record.
 type purpose uint8
 
 const (
@@ -185,6 +190,7 @@ const (
 	createHook
 	recordDeath
 	other
+	writeSpec
 )
 
 // blame maps a rejected operation to its move and to the result of that move.
@@ -193,10 +199,12 @@ func (b *batch) blame(refusal *coordinator.MultiError) (move int, r board.Result
 	isMissing := errors.Is(refusal.Err, coordinator.ErrNoNode)
 	exists := errors.Is(refusal.Err, coordinator.ErrNodeExists)
 	switch {
-	case isMissing && p.purpose != other:
+	case isMissing && p.purpose < other:
 		return p.move, board.WorkerMissing // the worker is not registered, or has no list under /assign
-	case p.purpose != other && !exists:
+	case p.purpose < other && !exists:
 		return p.move, board.WorkerUnfit // for example, the worker's list is ephemeral or has a restrictive ACL
+	case errors.Is(refusal.Err, coordinator.ErrNoAuth) && p.purpose == writeSpec:
+		return p.move, board.Denied
 	case coordinator.IsOutdated(refusal.Err):
 		return p.move, board.Outdated
 	}
@@ -277,6 +285,8 @@ func (w writer) add(b *batch, i int, m board.Move, now time.Time) {
 		}
 		b.add(i, other, createOp(task.HeldPath(id), task.HeldData(m.Kind == board.Hold)))
 		b.completeRequest(i, m)
+	case board.Edit:
+		b.add(i, writeSpec, coordinator.SetOp(task.Path(id), []byte(m.Spec), m.Version))
 	case board.SaveElements:
 		b.add(i, other, saveOps(id, m.Saving)...)
 	case board.EndElements:

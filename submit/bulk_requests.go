@@ -81,7 +81,8 @@ func (b *bulkCall) fail(id task.ID, err error) {
 }
 
 // await waits for one request, and reports the targets whose outcome the request's report states.
-func (b *bulkCall) await(ctx context.Context, request *Handle, targets bulk.Set) {
+// It returns that report.
+func (b *bulkCall) await(ctx context.Context, request *Handle, targets bulk.Set) bulk.Report {
 	r, err := request.Wait(ctx)
 	if errors.Is(err, ErrNoTask) && !errors.Is(err, ErrGone) {
 		err = nil // the request has left the history
@@ -99,6 +100,7 @@ func (b *bulkCall) await(ctx context.Context, request *Handle, targets bulk.Set)
 			b.answered(id, nil)
 		}
 	}
+	return report
 }
 
 // checkUnconfirmed reads the tasks that no report has confirmed, and reports their outcomes. A task

@@ -248,7 +248,7 @@ func readHeld(ctx context.Context, s *coordinator.Session, id task.ID) (state st
 // was recorded.
 func (t *Task) setLast(a task.Attempt, recorded time.Time) {
 	t.Last = a
-	if t.State == StateWaiting && a.Again > 0 {
+	if t.State == StateWaiting && a.Again > 0 && !t.Spec.OverridesBackoff(t.Attempts) {
 		t.Again = recorded.Add(time.Duration(a.Again))
 	}
 }

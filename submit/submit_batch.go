@@ -79,6 +79,9 @@ func newBatches(specs []task.Spec) ([]*batch, error) {
 		} else {
 			spec.Key = task.MakeKey()
 		}
+		if spec.RetryRoot == "" { // a copy of an edited spec must not keep the original's digest
+			spec.Edited = nil
+		}
 		spec = spec.WithRequires()
 		if err := spec.Validate(); err != nil {
 			return nil, fmt.Errorf("submit: %w", err)

@@ -8,6 +8,7 @@ import (
 	"github.com/mwqueue/mw/internal/backlog"
 	"github.com/mwqueue/mw/internal/bulk"
 	"github.com/mwqueue/mw/internal/cronsyntax"
+	"github.com/mwqueue/mw/internal/keylimit"
 	"github.com/mwqueue/mw/internal/lease"
 	"github.com/mwqueue/mw/internal/owners"
 	"github.com/mwqueue/mw/internal/secret"
@@ -18,7 +19,8 @@ import (
 // If a new spec field must not be ignored by older versions, it needs a new capability.
 func Words() []string {
 	return []string{"requires", wordStdin, wordQueue, wordAfter, wordRetry, wordOnce, wordExpire, wordHeld, wordNeeds, wordAt, wordHooks, wordHeldWith, WordDrain, WordSchedule, WordArray, bulk.Capability, backlog.Capability,
-		wordInputs, wordShell, secret.Capability, WordAfterRetries, cronsyntax.Capability, owners.Capability, lease.Capability, WordWorkflow, wordMaxMemory}
+		wordInputs, wordShell, secret.Capability, WordAfterRetries, cronsyntax.Capability, owners.Capability, lease.Capability, WordWorkflow, wordMaxMemory,
+		ControlEdit, wordDebounce, keylimit.Capability}
 }
 
 const (
@@ -64,6 +66,8 @@ func (s Spec) WithRequires() Spec {
 		{wordAfter, len(s.After) > 0},
 		{wordRetry, s.Retries > 0},
 		{wordMaxMemory, s.MaxMemory > 0},
+		{wordDebounce, s.Debounce != nil},
+		{keylimit.Capability, keylimit.Find(s.Needs) != ""},
 		{wordOnce, s.AtMostOnce},
 		{wordShell, s.needsOtherShell()},
 		{wordExpire, s.Expire > 0},

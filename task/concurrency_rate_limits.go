@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/mwqueue/mw/internal/keylimit"
 )
 
 // Limit is a cluster-wide concurrency limit or rate limit on a named resource. It is the data of
@@ -33,9 +35,14 @@ var perNames = []struct {
 	letter, name string
 }{{time.Second, "s", "a second"}, {time.Minute, "m", "a minute"}, {time.Hour, "h", "an hour"}, {24 * time.Hour, "d", "a day"}}
 
-// CheckLimit returns an error if name is not a valid name for a limit.
+// CheckLimit returns an error if name is not a valid name for a limit. A name such as "tenant:*" gives
+// each resource "tenant:KEY" a limit of its own.
 func CheckLimit(name string) error {
-	if err := checkName(name); err != nil {
+	err := checkResource(name)
+	if keylimit.IsPattern(name) {
+		err = checkName(strings.TrimSuffix(name, ":*"))
+	}
+	if err != nil {
 		return fmt.Errorf("invalid limit name %.40q: %w", name, err)
 	}
 	if isWorkerResource(name) {
@@ -132,6 +139,16 @@ type LimitState struct {
 	Next    time.Time `json:"next,omitzero"`  // for a rate limit, when the oldest start leaves the window
 	Kept    int64     `json:"kept,omitempty"` // quantity reserved for the task KeptFor, so that smaller tasks cannot starve that task
 	KeptFor ID        `json:"kept_for,omitzero"`
+
+	// These fields are set for a limit per key, such as "tenant:*". Used is then the sum over all keys.
+	Keys    int      `json:"keys,omitempty"`    // number of keys with unfinished tasks or recent starts
+	Busiest []KeyUse `json:"busiest,omitempty"` // for a concurrency limit, up to 10 keys with the highest use
+}
+
+// KeyUse is the quantity that one key of a concurrency limit has in use.
+type KeyUse struct {
+	Name string `json:"name"`
+	Used int64  `json:"used"`
 }
 
 // Part splits d into the requirements that a worker must meet (own) and the quantities drawn from

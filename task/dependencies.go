@@ -90,9 +90,15 @@ func (s Spec) validateHeldWith() error {
 	return nil
 }
 
-// Before returns all of the task's dependencies: the entries of s.After, plus s.HeldWith if it is
-// set.
+// Before returns all of the task's dependencies: the entries of s.After, the tasks that a debounced
+// task follows, and s.HeldWith if it is set.
 func (s Spec) Before() []After {
+	if s.Debounce != nil {
+		s.After = s.After[:len(s.After):len(s.After)]
+		for _, id := range s.Debounce.Follows {
+			s.After = append(s.After, After{Task: id, If: IfAny})
+		}
+	}
 	if s.HeldWith == "" {
 		return s.After
 	}

@@ -72,9 +72,15 @@ func uuidVersion(key string) uuid.Version {
 }
 
 // DigestSpec returns a hash of an encoded spec. Equivalent specs have the same digest, regardless
-// of their JSON formatting and their owners.
+// of their JSON formatting and their owners. An edit does not change the digest.
 func DigestSpec(data []byte) string {
 	if s, err := ParseSpec(data); err == nil {
+		if s.Edited != nil && s.Edited.Digest != "" {
+			return s.Edited.Digest
+		}
+		if s.Debounce != nil {
+			s.Debounce = &Debounce{Replace: s.Debounce.Replace, MaxDelay: s.Debounce.MaxDelay}
+		}
 		s.Owner, s.Singleton = "", false
 		if s.RetryRoot != "" { // a retry that has taken over a unique key stands for its original
 			s.RetryOf, s.RetryRoot, s.RetryRemaining = "", "", false

@@ -52,4 +52,7 @@ type Place struct {
 
 	// OwnersAhead lists up to 5 owners who wait in the same queue and have used it less.
 	OwnersAhead []string `json:"ownersAhead,omitempty"`
+
+	// Key is the state of the task's key, if the task needs a resource with a limit per key.
+	Key *LimitState `json:"key,omitempty"`
 }

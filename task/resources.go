@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/mwqueue/mw/internal/keylimit"
 )
 
 // Amounts maps resource names to quantities. It describes either a worker's resources or a task's
@@ -28,7 +30,7 @@ const MaxAmount = 1 << 50
 // CheckAmount returns an error unless name is a valid resource name and n is between 1 and
 // [MaxAmount].
 func CheckAmount(name string, n int64) error {
-	if err := checkName(name); err != nil {
+	if err := checkResource(name); err != nil {
 		return fmt.Errorf("invalid resource name %.40q: %w", name, err)
 	}
 	if n < 1 {
@@ -38,6 +40,15 @@ func CheckAmount(name string, n int64) error {
 		return fmt.Errorf("%s is %d, must be at most %d", name, n, int64(MaxAmount))
 	}
 	return nil
+}
+
+// checkResource returns an error unless name is a plain name, or a keyed name such as "tenant:acme".
+func checkResource(name string) error {
+	prefix, key, isKeyed := strings.Cut(name, ":")
+	if err := checkName(prefix); err != nil || !isKeyed {
+		return err
+	}
+	return keylimit.CheckKey(key)
 }
 
 // Covers reports whether the receiver has at least the needed quantity of every resource, ignoring
@@ -214,9 +225,15 @@ func (s Spec) validateNeeds() error {
 	if len(s.Needs) > maxNeeds {
 		return fmt.Errorf(`task: spec: the task requests %d resources ("needs"), but at most %d are allowed`, len(s.Needs), maxNeeds)
 	}
+	keyed := ""
 	for _, name := range sortedNames(s.Needs) {
-		if err := CheckAmount(name, s.Needs[name]); err != nil {
+		switch err := CheckAmount(name, s.Needs[name]); {
+		case err != nil:
 			return fmt.Errorf("task: spec: needs: %w", err)
+		case keylimit.IsKeyed(name) && keyed != "":
+			return fmt.Errorf("task: spec: needs: a task can use only one limit per key, but this task has %s and %s", keyed, name)
+		case keylimit.IsKeyed(name):
+			keyed = name
 		}
 	}
 	return nil

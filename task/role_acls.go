@@ -91,7 +91,7 @@ var accessTable = []struct {
 	// occupies, a client creates and deletes a placeholder znode.
 	{TasksPath, Access{Read: RoleViewer, Write: RoleClient, Create: RoleClient, Delete: RoleClient}},
 	// [Spec.Access] makes an exception for job arrays.
-	{Path("*"), Access{Read: RoleViewer, Create: RoleWorker, Delete: RoleMaster}},
+	{Path("*"), Access{Read: RoleViewer, Write: RoleMaster, Create: RoleWorker, Delete: RoleMaster}},
 	{Path("*") + "/*", Access{Read: RoleViewer, Write: RoleMaster}}, // attempts, status, hold flag and array progress
 
 	// Clients write to /keys to increment its version, which invalidates in-flight create requests.
@@ -188,8 +188,8 @@ func lookupAccess(path string) (access Access, ok bool) {
 }
 
 // Access returns the permissions for the task's znode. They are the same as those from [AccessOf],
-// with two exceptions. Clients may create children in order to upload an array's element data or a
-// workflow's list of steps. Masters may rewrite the spec of a fan-out.
+// except that clients may create children in order to upload an array's element data or a workflow's
+// list of steps.
 func (s Spec) Access() Access {
 	access := AccessOf(PathPrefix)
 	if a := s.Array; a != nil && (len(a.Values) > 0 || a.Chosen) {
@@ -197,9 +197,6 @@ func (s Spec) Access() Access {
 	}
 	if s.Workflow != nil && len(s.Workflow.Plan) == 0 {
 		access.Create = RoleClient
-	}
-	if s.AwaitsItems() {
-		access.Write = RoleMaster
 	}
 	return access
 }

@@ -26,6 +26,9 @@ type Spec struct {
 	Unique bool     `json:"unique,omitempty"`
 	KeyFor Duration `json:"key_for,omitzero"`
 
+	// Debounce lets a submit with a unique key replace the waiting task, or follow the running task.
+	Debounce *Debounce `json:"debounce,omitempty"`
+
 	Shell   string          `json:"shell,omitempty"`   // a command line; see Interpreter
 	Argv    []string        `json:"argv,omitempty"`    // run directly, without a shell
 	Handler string          `json:"handler,omitempty"` // name of a Go function or program registered with the worker
@@ -166,6 +169,9 @@ type Spec struct {
 	OnFailure *Spec `json:"on_failure,omitempty"`
 	HookOf    ID    `json:"hook_of,omitempty"`
 
+	// Edited is set if the task was changed after its submit; see [Edit].
+	Edited *Edited `json:"edited,omitempty"`
+
 	// Requires lists the capabilities needed to run the task correctly; see [Words]. A master or
 	// worker that lacks one of them rejects the task with an explanation.
 	Requires []string `json:"requires,omitempty"`
@@ -263,6 +269,7 @@ func (s Spec) Encode() []byte {
 // Name, Owner and Seal.
 func (s *Spec) isSimple() bool {
 	return s.Workflow == nil && s.StepOf == "" && s.Step == "" && s.ScheduledAt.IsZero() &&
+		s.Edited == nil && s.Debounce == nil &&
 		s.Inputs == nil && s.Interpreter == "" && s.PathPrefix == "" && s.Secrets == nil &&
 		!s.Unique && s.KeyFor == 0 && s.Env == nil && s.Dir == "" && s.Stdin == nil && s.Timeout == 0 && s.Priority == 0 &&
 		s.Queue == "" && s.On == nil && s.Needs == nil && s.After == nil && !s.Held && s.HeldWith == "" && s.Control == "" &&
@@ -314,7 +321,7 @@ func (s Spec) Validate() error {
 			return fmt.Errorf("task: spec: %w", err)
 		}
 	}
-	if err := cmp.Or(s.validateOwner(), s.validateInputs(), s.validateInterpreter(), s.validateEnv(), s.validateSecrets(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray(), s.validateWorkflow(), s.validateMaxMemory()); err != nil {
+	if err := cmp.Or(s.validateOwner(), s.validateInputs(), s.validateInterpreter(), s.validateEnv(), s.validateSecrets(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray(), s.validateWorkflow(), s.validateMaxMemory(), s.validateDebounce()); err != nil {
 		return err
 	}
 	return s.validateText()
@@ -326,6 +333,9 @@ func (s Spec) Again(id ID) Spec {
 	s.Key, s.Unique, s.KeyFor = "", false, 0
 	s.RetryOf, s.RetryRoot, s.RetryRemaining = id, cmp.Or(s.RetryRoot, s.RetryOf, id), false
 	s.Held, s.HeldWith, s.At, s.Delay = false, "", time.Time{}, 0 // a resubmitted task starts without waiting
+	if s.Debounce = nil; s.Edited != nil {
+		s.Edited = &Edited{Digest: s.Edited.Digest}
+	}
 	return s
 }
 
@@ -385,10 +395,17 @@ func checkText(text string) error {
 // Starts returns the task's earliest start time, given its creation time on the ZooKeeper server's
 // clock.
 func (s Spec) Starts(created time.Time) time.Time {
-	if at := created.Add(time.Duration(s.Delay)); s.At.Before(at) {
-		return at
+	at := created.Add(time.Duration(s.Delay))
+	if !s.At.Before(at) {
+		at = s.At
 	}
-	return s.At
+	switch deadline := s.Debounce.Deadline(created); {
+	case deadline.IsZero() || at.Before(deadline):
+		return at
+	case deadline.After(created):
+		return deadline
+	}
+	return created
 }
 
 // Expires returns the time at which the task ends as [StatusExpired], given its creation time. It

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/keylimit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
 	"github.com/rs/zerolog"
@@ -197,6 +198,9 @@ func (c Config) withDefaults() (Config, error) {
 	for name, n := range c.Offers {
 		if err := task.CheckAmount(name, n); err != nil {
 			return c, fmt.Errorf("%w: %w", ErrOffers, err)
+		}
+		if keylimit.IsKeyed(name) {
+			return c, fmt.Errorf("%w: %s has a key, so it can only be a cluster-wide limit", ErrOffers, name)
 		}
 		if name == task.CPUs {
 			return c, errors.New("worker: cpus cannot be set in Offers; set Slots instead")

@@ -45,6 +45,7 @@ func builders() []builder {
 		{"cancel", taskcmd.CancelCommand},
 		{"retry", taskcmd.RetryCommand},
 		{"resume", taskcmd.ResumeCommand},
+		{"edit", taskcmd.EditCommand},
 		{"hold", taskcmd.HoldCommand},
 		{"release", taskcmd.ReleaseCommand},
 		{"rm", taskcmd.RemoveCommand},

@@ -104,6 +104,7 @@ var sentinels = []struct {
 	{"token_exists", http.StatusConflict, auth.ErrTokenExists},
 	{"has_dependents", http.StatusConflict, submit.ErrHasDependents},
 	{"finished", http.StatusConflict, submit.ErrFinal},
+	{"started", http.StatusConflict, submit.ErrStarted},
 	{"not_finished", http.StatusConflict, submit.ErrNotEnded},
 	{"not_an_array", http.StatusConflict, submit.ErrNoArray},
 	{"not_a_workflow", http.StatusConflict, submit.ErrNoWorkflow},

@@ -1,4 +1,4 @@
-// Package bulk defines the records of bulk requests, which cancel, hold, release or remove many
+// Package bulk defines the records of bulk requests, which cancel, hold, release, edit or remove many
 // tasks with one control request. It is pure. The znode reference specifies the formats.
 package bulk
 
@@ -60,11 +60,34 @@ func ParsePayload(payload []byte) (Set, error) {
 	return r.Tasks, nil
 }
 
+// An editRequest is the payload of a request to edit tasks. E is the type of the new values.
+type editRequest[E any] struct {
+	Tasks Set `json:"tasks"`
+	Edit  E   `json:"edit"`
+}
+
+// EditPayload returns the payload of a request to edit the given targets.
+func EditPayload[E any](targets Set, edit E) json.RawMessage {
+	return encode(editRequest[E]{targets, edit})
+}
+
+// ParseEdit returns the new values in the payload of an edit request.
+func ParseEdit[E any](payload []byte) (E, error) {
+	var r editRequest[E]
+	if err := json.Unmarshal(payload, &r); err != nil {
+		return r.Edit, fmt.Errorf(`want a payload such as {"tasks":"7","edit":{"priority":5}}: %w`, err)
+	}
+	return r.Edit, nil
+}
+
 // A Report is the result of a bulk request. The request took effect for every target that the
 // report does not list.
 type Report struct {
 	Unchanged Set `json:"unchanged,omitempty"` // targets that are missing or in the wrong state, or that could not be written
 	Needed    Set `json:"needed,omitempty"`    // targets that were not removed, because unfinished tasks depend on them
+
+	Started Set  `json:"started,omitempty"` // unchanged targets of an edit that had started; may be incomplete
+	Denied  bool `json:"denied,omitempty"`  // the ACL of some unchanged target prevented an edit
 }
 
 // Encode returns the report for the result field of an attempt record. If a set has too many ranges
@@ -72,6 +95,7 @@ type Report struct {
 // the tasks in Unchanged themselves.
 func (r Report) Encode() []byte {
 	const most = maxRanges / 4
+	r.Started = r.Started[:min(len(r.Started), most)]
 	if len(r.Needed) > most {
 		for n := range r.Needed[most:].All() {
 			r.Unchanged.Add(n)
@@ -112,6 +136,6 @@ const (
 )
 
 func encode(v any) []byte {
-	data, _ := json.Marshal(v) // cannot fail: the records contain only sets
+	data, _ := json.Marshal(v) // cannot fail: the records contain only sets and validated edits
 	return data
 }

@@ -57,16 +57,7 @@ func (d Direct) Control(ctx context.Context, action Action, targets Targets, rep
 	if len(ids) == 0 {
 		return nil
 	}
-	answered := func(id task.ID, err error) {
-		if err != nil && ctx.Err() != nil {
-			err = fmt.Errorf("%w: %w", ErrUnconfirmed, err)
-		}
-		// A matched task that no longer exists has finished and left the history.
-		isOver := errors.Is(err, submit.ErrFinal) || errors.Is(err, submit.ErrNoTask) && !errors.Is(err, submit.ErrGone)
-		if !targets.Matched || !isOver {
-			report(id, err)
-		}
-	}
+	answered := confirmations(ctx, targets, report)
 	return d.auditRequest(ctx, audit.ForTasks(action.command(), ids...), func() error { return send(ctx, ids, answered) })
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/keylimit"
 	"github.com/mwqueue/mw/internal/lease"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/seal"
@@ -68,7 +69,7 @@ func newRegistration(in api.WorkerRequest) (task.Registration, error) {
 		}
 	}
 	for name, n := range in.Offers {
-		if name == task.CPUs || name == task.GPUs {
+		if name == task.CPUs || name == task.GPUs || keylimit.IsKeyed(name) {
 			return r, invalidf("a remote worker cannot offer %s; use slots, or a resource with another name", name)
 		}
 		if err := task.CheckAmount(name, n); err != nil {

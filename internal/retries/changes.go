@@ -1,10 +1,6 @@
 package retries
 
-import (
-	"maps"
-
-	"github.com/mwqueue/mw/task"
-)
+import "github.com/mwqueue/mw/task"
 
 // Changes holds the settings in which a retry differs from its original. The zero value changes nothing.
 type Changes struct {
@@ -15,28 +11,8 @@ type Changes struct {
 
 // Apply returns a copy of the spec with the changes.
 func (c Changes) Apply(spec task.Spec) task.Spec {
-	if len(c.Needs) > 0 {
-		spec.Needs = merge(spec.Needs, c.Needs)
-		maps.DeleteFunc(spec.Needs, func(_ string, n int64) bool { return n == 0 })
-		if mem := spec.Needs[task.Memory]; mem == 0 || mem > spec.MaxMemory {
-			spec.MaxMemory = 0
-		}
-	}
-	if len(c.On) > 0 {
-		spec.On = merge(spec.On, c.On)
-	}
-	if c.Timeout != nil {
-		spec.Timeout = *c.Timeout
-	}
-	return spec
+	return task.Edit{Needs: c.Needs, On: c.On, Timeout: c.Timeout}.Settings(spec)
 }
 
 // Validate returns an error if the changes would make any spec invalid.
 func (c Changes) Validate() error { return c.Apply(task.Spec{Shell: "true"}).Validate() }
-
-func merge[M ~map[string]V, V any](old, changed M) M {
-	merged := make(M, len(old)+len(changed))
-	maps.Copy(merged, old)
-	maps.Copy(merged, changed)
-	return merged
-}

@@ -39,6 +39,7 @@ type activeArray struct {
 
 	generation   uint32    // incremented by each read of the element states
 	beingRead    bool      // a read is queued or in flight
+	isEdited     bool      // the spec was edited during that read
 	parkedUntil  time.Time // no read starts before this time
 	missing      int       // znodes that the client has yet to create
 	others       int       // number of children other than worker reports, at the time the missing field was set
@@ -351,7 +352,10 @@ func (b *Board) elementsRead(u Unit, answer Answer) {
 	if a == nil || !a.beingRead {
 		return // the question is from an earlier term
 	}
-	a.beingRead, a.dirty = false, true
+	if a.isEdited {
+		answer.Inline = ""
+	}
+	a.beingRead, a.isEdited, a.dirty = false, false, true
 	err := answer.Err
 	switch {
 	case r == nil || r.isFinal():

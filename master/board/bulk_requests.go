@@ -12,12 +12,13 @@ import (
 // new master executes a request from the start, and passes over the targets that need no write.
 type bulkRequests []*bulkRequest
 
-// A bulkRequest is a control request that cancels, holds, releases or removes a set of tasks.
+// A bulkRequest is a control request that cancels, holds, releases, edits or removes a set of tasks.
 type bulkRequest struct {
 	unit    Unit
 	verb    string
 	targets bulk.Set
-	invalid string // why the request must be refused; empty if it is valid
+	edit    *task.Edit // the new values, if the verb is [task.ControlEdit]
+	invalid string     // why the request must be refused; empty if it is valid
 
 	cursor   bulk.Cursor // the targets that have not been visited
 	open     []Unit      // visited targets for which a read or a move is outstanding
@@ -29,7 +30,8 @@ type bulkRequest struct {
 	early   int  // the number of further targets that move to the history early; see earlyArchival
 
 	// started holds the open targets whose one-time step has begun: the cancellation of an array's
-	// elements, or the second read of a task that is to be removed.
+	// elements, or the second read of a task that is to be removed. For an edit, it holds the targets whose
+	// move has ended.
 	started map[Unit]bool
 }
 
@@ -49,7 +51,8 @@ func targetUnit(n uint32) Unit { return Unit{Task: task.Seq(n)} }
 
 // addBulk starts a bulk request. The waiting targets of a cancellation or hold leave the ready
 // queues immediately, so that none of them starts while the request is in progress.
-func (b *Board) addBulk(u Unit, r *record, s *task.Spec) {
+func (b *Board) addBulk(u Unit, r *record, a *Answer) {
+	s := &a.Spec
 	b.units.setState(r, directive)
 	at, found := slices.BinarySearchFunc(b.bulk, u, func(q *bulkRequest, u Unit) int { return q.unit.compare(u) })
 	if found {
@@ -59,7 +62,7 @@ func (b *Board) addBulk(u Unit, r *record, s *task.Spec) {
 	b.bulk = slices.Insert(b.bulk, at, q)
 	targets, err := bulk.ParsePayload(s.Payload)
 	switch {
-	case !slices.Contains([]string{task.ControlCancel, task.ControlHold, task.ControlRelease, bulk.Remove}, q.verb):
+	case !slices.Contains([]string{task.ControlCancel, task.ControlHold, task.ControlRelease, task.ControlEdit, bulk.Remove}, q.verb):
 		q.invalid = fmt.Sprintf("the master does not support the control request %.40q", q.verb)
 		return
 	case err != nil:
@@ -67,6 +70,9 @@ func (b *Board) addBulk(u Unit, r *record, s *task.Spec) {
 		return
 	}
 	q.targets, q.cursor = targets, targets.Cursor()
+	if q.verb == task.ControlEdit {
+		q.parseEdit(a)
+	}
 	if !q.blocksStarts() {
 		return
 	}
@@ -105,24 +111,24 @@ func (qs bulkRequests) cancels(u Unit) bool {
 	return slices.ContainsFunc(qs, func(q *bulkRequest) bool { return q.verb == task.ControlCancel && q.targets.Has(uint32(u.Task)) })
 }
 
-// executeBulk advances the bulk requests. Holds and releases run one request at a time, because
+// executeBulk advances the bulk requests. Holds, releases and edits run one request at a time, because
 // their order matters. They also wait while a new master loads its tasks, which may include an
 // older request. Removals advance in [Board.Outgoing].
 func (p *planner) executeBulk() {
-	b, holdInProgress := p.b, false
+	b, orderedInProgress := p.b, false
 	// Leave part of the budget to the rest of the round, so that other tasks keep starting.
 	spare := p.budget / 4
 	p.budget -= spare
 	defer func() { p.budget += spare }()
 	for _, q := range slices.Clone(b.bulk) {
-		if q.verb != bulk.Remove && !(changesHold(q.verb) && (holdInProgress || b.anyUnread(b.unreadBefore(q.unit)))) {
+		if q.verb != bulk.Remove && !(isOrdered(q.verb) && (orderedInProgress || b.anyUnread(b.unreadBefore(q.unit)))) {
 			p.advanceBulk(q)
 		}
 		if q.cursor.Done() && len(q.open)+len(q.stopping) == 0 && !q.erasing {
 			p.completeBulk(q)
 			continue
 		}
-		holdInProgress = holdInProgress || changesHold(q.verb)
+		orderedInProgress = orderedInProgress || isOrdered(q.verb)
 	}
 }
 
@@ -157,6 +163,9 @@ func (b *Board) isStopping(u Unit) bool {
 func (p *planner) visit(q *bulkRequest, u Unit) (closed bool) {
 	b, r, isCancel := p.b, p.b.units.get(u), q.verb == task.ControlCancel
 	switch {
+	case q.edit != nil && q.started[u]:
+		delete(q.started, u)
+		return true
 	case r != nil && r.state == moving:
 		return false
 	case r != nil && isCancel && r.status == statusOf(task.StatusCancelled) && r.isFinal():
@@ -166,6 +175,8 @@ func (p *planner) visit(q *bulkRequest, u Unit) (closed bool) {
 		return true
 	case r.state == unresolved, b.directives.precede(q, u):
 		return false
+	case q.edit != nil:
+		return p.visitEdit(q, u, r)
 	case isCancel && b.classes.of(r).isWorkflow:
 		b.stopWorkflow(u, r, task.StatusCancelled)
 		return false

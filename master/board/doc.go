@@ -43,6 +43,7 @@
 //	sick_workers.go             workerHealth  workers that decline or fail their units
 //	cancel_hold_requests.go     directives    pending control requests, and holds
 //	bulk_requests.go            bulkRequests  control requests for sets of tasks
+//	edit_requests.go            bulkRequests  edits of waiting tasks
 //	early_archival.go           earlyArchival tasks of large cancellations on their way to the history
 //	waiting_limits.go           waitingLimits usage of the limits on waiting tasks
 //	arrays.go                   arrayTable    job arrays in progress
@@ -101,6 +102,5 @@
 // A task's spec is read once before the task is assigned, and once more if the task has waited
 // for over ten seconds. A standby reads the spec and status of every task that has waited for
 // about a second, 64 at a time, so it has all classes when it takes over. After the takeover it
-// rechecks those statuses in the background. A new leader also reads the unknown specs of
-// assigned tasks.
+// reads those tasks again in the background. A new leader also reads the specs of assigned tasks.
 package board

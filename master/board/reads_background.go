@@ -74,18 +74,16 @@ func (rq *readQueue) nextArrival() (Question, bool) {
 	return Question{}, false
 }
 
-// nextUnchecked returns a status check for a unit that was last read before this term, and was
-// unfinished then. The unit may have finished since. Without this check, a finished unit that never
-// reaches the head of its ready queue would never move to the history.
+// nextUnchecked returns a read of a unit that was last read before this term, and was unfinished
+// then. The unit may have finished since, or may have been released or edited. Without this read, the
+// board would never notice such a change in a unit that does not reach the head of its ready queue.
 func (rq *readQueue) nextUnchecked() (Question, bool) {
 	for len(rq.unchecked) > 0 {
 		u := shift(&rq.unchecked)
 		switch r := rq.units.get(u); {
 		case r == nil || r.readAt != 0 || r.question != 0:
-		case r.state == held: // a held unit may have been released, so read more than its status
-			return Question{Unit: u, Read: SpecFirst}, true
 		case r.isPending():
-			return Question{Unit: u, Read: StatusOnly}, true
+			return Question{Unit: u, Read: SpecFirst}, true
 		}
 	}
 	return Question{}, false

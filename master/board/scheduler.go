@@ -152,9 +152,9 @@ func (b *Board) resetUnits() (unchecked []Unit) {
 	for u, r := range b.units.all() {
 		r.question, r.urgent, r.failures, r.logged = 0, false, 0, false
 		if !r.isFinal() {
-			if r.state == directive || len(b.unrunnable.unsupported(r)) > 0 || b.classes.of(r).isArray || b.classes.of(r).isManaged {
+			if r.state == directive || r.holders > 0 || len(b.unrunnable.unsupported(r)) > 0 || b.classes.of(r).isArray || b.classes.of(r).isManaged {
 				// Force a new read, because control requests, jobs and array element states are discarded
-				// when a term ends.
+				// when a term ends. An assigned task may have been edited since it was read.
 				r.class = unread
 			}
 			r.readAt, r.isNew = 0, false
@@ -167,7 +167,7 @@ func (b *Board) resetUnits() (unchecked []Unit) {
 				r.state = waiting
 				b.ready.add(u, r)
 			}
-			if r.holders == 0 && b.leading && r.class != unread {
+			if r.holders == 0 && b.leading && (r.class != unread || r.state == delayed) {
 				unchecked = append(unchecked, u)
 			}
 		}
@@ -183,8 +183,11 @@ func (b *Board) Tick(now time.Time) {
 		b.throughput.tick(now, max(0, b.units.count[waiting]+b.units.count[unresolved]+b.arrays.recentWaiting()))
 	}
 	for u, r := range b.timers.dueDelays {
-		r.readAt = 0
-		b.enqueue(u, r)
+		if r.readAt = 0; b.classes.of(r).isManaged { // the start time may have been edited, and no read precedes a job
+			b.reread(u, r, "")
+		} else {
+			b.enqueue(u, r)
+		}
 	}
 	if b.leading {
 		b.timers.collectExpired()

@@ -36,6 +36,7 @@ type Move struct {
 	Workers []string      // for EndElements, the workers that are ordered to end the elements in Unit
 	Counts  []byte        // for EndArray; see [task.Attempt].Elements
 	Record  *task.Attempt // for EndManaged, the attempt to write
+	Edit    *task.Edit    // for Edit, the new values; the caller derives Spec and Version from them
 
 	// Bulk is true if a bulk request caused the move. Such a move does not complete the request. If
 	// it is a Retire move, the task is deleted without entering the history.
@@ -95,6 +96,7 @@ const (
 	TrimHistory               // delete expired history entries
 	Erase                     // delete removed tasks from the history, and notify the workers
 	EndManaged                // end a workflow or a fan-out with the result of its job
+	Edit                      // rewrite the spec of a waiting task
 )
 
 // kindNames appear in GET /api/board, so they must not change.
@@ -102,7 +104,7 @@ var kindNames = [...]string{
 	Assign: "assign", Reassign: "reassign", Requeue: "queue again", EndDead: "dead", EndLost: "lost", EndExpired: "expired", Unassign: "drop",
 	RemoveList: "dismiss", Deregister: "deregister", Cancel: "cancel", CancelRunning: "cancel running", CancelLost: "cancel", Confirm: "confirm", Refuse: "refuse",
 	Hold: "hold", Release: "release", Skip: "skip", SaveElements: "save elements", EndElements: "end elements", EndArray: "end array", Retire: "forget", TrimHistory: "trim history",
-	Erase: "erase", EndManaged: "end workflow",
+	Erase: "erase", EndManaged: "end workflow", Edit: "edit",
 }
 
 // Ending returns the final status that EndDead, EndLost or EndExpired writes. It is empty for other kinds.
@@ -158,6 +160,7 @@ const (
 	Outdated             // the move was planned from stale state
 	Refused              // ZooKeeper rejected the move for another reason
 	Kept                 // for Retire: the task keeps its znodes, because it is an array or has a long result
+	Denied               // for Edit: the task's ACL does not let the master write the spec
 )
 
 // An Outcome pairs a move with its result, for [Board.MoveEnded].
@@ -200,6 +203,8 @@ func (b *Board) MoveEnded(m Move, result Result) {
 	case m.Kind == Erase:
 		b.retention.inFlight--
 		b.removalEnded(m.Unit, m, result)
+	case m.Kind == Edit:
+		b.editEnded(m, r, result)
 	case m.Kind == RemoveList:
 		if w := b.workers.byName[m.From]; w != nil && result == Done {
 			w.hasList = false

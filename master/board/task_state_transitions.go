@@ -95,6 +95,8 @@ func (b *Board) unfinishedRead(q Question, r *record, a Answer) {
 			b.workers.unitHandedBack(q.Worker, q.prefetched)
 		}
 		b.route(u, r, &a)
+	case delayed, awaitingDeps:
+		b.rerouteEdited(u, r, &a)
 	case held:
 		if !a.Held {
 			b.route(u, r, &a)
@@ -157,7 +159,7 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 func (b *Board) route(u Unit, r *record, a *Answer) {
 	switch s := &a.Spec; {
 	case isBulk(s):
-		b.addBulk(u, r, s)
+		b.addBulk(u, r, a)
 	case s.Control != "" && !(s.Control == task.ControlStart && a.Held):
 		b.directives.add(controlRequest{unit: u, verb: s.Control, target: s.Task}, r)
 	case b.clock.isFuture(a.NotBefore) && !a.Held && !b.unrunnable.includes(r):

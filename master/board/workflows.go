@@ -156,7 +156,7 @@ func (b *Board) awaitSteps(u Unit, r *record, m *managedTask, result JobResult) 
 	}
 	b.deps.pinSteps(u, result.Steps)
 	if m.stop != "" {
-		b.addBulk(u, r, &task.Spec{Control: task.ControlCancel, Payload: bulk.Payload(result.Steps)})
+		b.addBulk(u, r, &Answer{Spec: task.Spec{Control: task.ControlCancel, Payload: bulk.Payload(result.Steps)}})
 	}
 	b.units.setState(r, awaitingDeps)
 	if m.stop == "" {

@@ -109,6 +109,13 @@ const reportGrace = 2 * time.Second
 // Control implements [ops.Controller]. The master applies the deadline of ctx, because only the master
 // can report which requests were queued but not confirmed.
 func (c *Client) Control(ctx context.Context, action ops.Action, targets ops.Targets, report func(task.ID, error)) error {
+	return streamReports(ctx, c, api.ControlTasks, report, func(wait api.Duration) api.ControlRequest {
+		return api.ControlRequest{Action: action, Targets: api.Targets{IDs: targets.IDs, Matched: targets.Matched}, Wait: wait}
+	})
+}
+
+// streamReports sends a bulk request that waits for the active master until the deadline of ctx.
+func streamReports[R any](ctx context.Context, c *Client, route api.Stream[api.Body[R], api.TaskReport, api.None], report func(task.ID, error), request func(wait api.Duration) R) error {
 	sending, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
 	defer context.AfterFunc(ctx, func() {
@@ -118,12 +125,12 @@ func (c *Client) Control(ctx context.Context, action ops.Action, targets ops.Tar
 			stop(context.Cause(ctx))
 		}
 	})()
-	_, err := stream(sending, c, api.ControlTasks, func() (in api.Body[api.ControlRequest]) {
-		in.Body = api.ControlRequest{Action: action, Targets: api.Targets{IDs: targets.IDs, Matched: targets.Matched}}
+	_, err := stream(sending, c, route, func() api.Body[R] {
+		var wait api.Duration
 		if deadline, ok := ctx.Deadline(); ok {
-			in.Body.Wait = api.Duration(max(time.Until(deadline), time.Millisecond))
+			wait = api.Duration(max(time.Until(deadline), time.Millisecond))
 		}
-		return in
+		return api.Body[R]{Body: request(wait)}
 	}, func(r api.TaskReport) error {
 		report(r.ID, r.Error.Err())
 		return nil

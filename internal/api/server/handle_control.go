@@ -23,6 +23,7 @@ func (s *Server) routeControl() {
 		return ops.RetryOne(ctx, c.queue, in.ID)
 	})
 	handleStream(s, api.ControlTasks, (*call).controlTasks)
+	s.routeEdit()
 	handleStream(s, api.RetryTasks, (*call).retryTasks)
 	handle(s, api.RequestCancel, func(c *call, ctx context.Context, in api.RefQuery) (ops.Ref, error) {
 		return c.queue.RequestCancel(ctx, in.Ref())
@@ -47,14 +48,19 @@ func (c *call) controlTasks(ctx context.Context, in api.Body[api.ControlRequest]
 	if err != nil {
 		return acknowledge(err)
 	}
-	if in.Body.Wait > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, time.Duration(in.Body.Wait))
-		defer cancel()
-	}
+	ctx, cancel := withWait(ctx, in.Body.Wait)
+	defer cancel()
 	return acknowledge(c.queue.Control(ctx, in.Body.Action, targets, func(id task.ID, err error) {
 		_ = send(api.TaskReport{ID: id, Error: api.NewProblem(err)}) // A failed write cancels ctx.
 	}))
+}
+
+// withWait limits how long a request waits for the active master. 0 means no limit.
+func withWait(ctx context.Context, wait api.Duration) (context.Context, context.CancelFunc) {
+	if wait <= 0 {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(ctx, time.Duration(wait))
 }
 
 func (c *call) retryTasks(ctx context.Context, in api.Body[api.Targets], send func(api.TaskReport) error) (api.None, error) {

@@ -41,7 +41,10 @@ var specFields = map[string]fieldRule{
 	"workflow": settable | public, // Its content is private; see publicSpec.
 	"owner":    settable | public, // Submitting overwrites the owner.
 
-	"seal": 0, // Submitting sets the seal.
+	"seal":   0, // Submitting sets the seal.
+	"edited": 0, // Its digest depends on private fields.
+
+	"debounce": settable | public, // Submitting overwrites the fields that refer to other tasks.
 
 	"control": public, "task": public, "held_with": public, "schedule": public, "retry_of": public,
 	"retry_root": public, "retry_partial": public, "retry_remaining": public, "hook_of": public, "step_of": public, "step": public, "scheduled_at": public,

@@ -59,6 +59,8 @@ var samples = map[string]sample{
 	"awaitCancel":         {target: "new held", before: "POST /v1/tasks/ID/cancel-requests"},
 	"removeTask":          {target: "new done"},
 	"retryTask":           {target: "new done"},
+	"editTask":            {target: "new held", body: `{"priority":5}`},
+	"editTasks":           {target: "new held", body: `{"edit":{"priority":5},"ids":["ID"]}`},
 	"controlTasks":        {target: "new held", body: `{"action":"hold","ids":["ID"]}`},
 	"retryTasks":          {target: "new done", body: `{"ids":["ID"]}`},
 	"readMergedResults":   {target: "array"},

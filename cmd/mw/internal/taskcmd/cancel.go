@@ -51,6 +51,13 @@ Examples:
 
 // control applies an action to the tasks. It prints and returns the IDs for which the action succeeded.
 func control(c *cli.Context, client ops.Queue, action ops.Action, targets ops.Targets) (done []task.ID, err error) {
+	return request(c, client, action, targets, func(report func(task.ID, error)) error {
+		return client.Control(c.Context, action, targets, report)
+	})
+}
+
+// request implements control for any function that sends a request to the master.
+func request(c *cli.Context, client ops.Queue, action ops.Action, targets ops.Targets, send func(report func(task.ID, error)) error) (done []task.ID, err error) {
 	waiting, stop := context.WithCancel(c.Context)
 	defer stop()
 	go func() { // Exits when control returns.
@@ -63,7 +70,7 @@ func control(c *cli.Context, client ops.Queue, action ops.Action, targets ops.Ta
 	// Fatal is the error that ends the command: an interruption, or the task's error if only one
 	// task was selected.
 	var fatal error
-	err = client.Control(c.Context, action, targets, func(id task.ID, err error) {
+	err = send(func(id task.ID, err error) {
 		switch {
 		case err == nil:
 			done = append(done, id)
@@ -76,6 +83,9 @@ func control(c *cli.Context, client ops.Queue, action ops.Action, targets ops.Ta
 			code = max(code, 1)
 		case errors.Is(err, submit.ErrHasDependents):
 			console.Notef("%s was not removed, because an unfinished task depends on it", id)
+			code = max(code, 1)
+		case errors.Is(err, submit.ErrStarted):
+			console.Notef("%s", cmdline.ErrorText(err))
 			code = max(code, 1)
 		case errors.Is(err, submit.ErrFinal):
 			console.Notef("%s has already finished", id)

@@ -1,0 +1,26 @@
+package server
+
+import (
+	"context"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/task"
+)
+
+func (s *Server) routeEdit() {
+	handle(s, api.EditTask, func(c *call, ctx context.Context, in api.TaskEdit) (api.None, error) {
+		return acknowledge(ops.EditOne(ctx, c.queue, in.ID, in.Body))
+	})
+	handleStream(s, api.EditTasks, func(c *call, ctx context.Context, in api.Body[api.EditRequest], send func(api.TaskReport) error) (api.None, error) {
+		targets, err := c.ownTargets(ctx, api.Targets{IDs: in.Body.IDs, Matched: in.Body.Matched}, send)
+		if err != nil {
+			return acknowledge(err)
+		}
+		ctx, cancel := withWait(ctx, in.Body.Wait)
+		defer cancel()
+		return acknowledge(c.queue.Edit(ctx, targets, in.Body.Edit, func(id task.ID, err error) {
+			_ = send(api.TaskReport{ID: id, Error: api.NewProblem(err)}) // A failed write cancels ctx.
+		}))
+	})
+}

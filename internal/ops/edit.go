@@ -1,0 +1,82 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/mwqueue/mw/internal/audit"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// Edit changes the settings of waiting tasks, and waits for the master to confirm it. It calls the
+// report function like [Direct.Control]. A task that has started is reported with [submit.ErrStarted],
+// even if a filter matched it. See [submit.Client.EditWorkflow] for a workflow that a user named.
+func (d Direct) Edit(ctx context.Context, targets Targets, e task.Edit, report func(task.ID, error)) error {
+	if err := e.Validate(); err != nil {
+		return InvalidError(err.Error())
+	}
+	ids := targets.IDs
+	if !targets.Matched {
+		ids = d.eligible(ctx, task.ControlEdit, ids, report)
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	answered := confirmations(ctx, targets, report)
+	entry := audit.ForTasks(task.ControlEdit, ids...)
+	entry.Detail = settingsText(e)
+	return d.auditRequest(ctx, entry, func() error {
+		if targets.Matched {
+			return d.EditMany(ctx, ids, e, answered)
+		}
+		return d.editNamed(ctx, ids, e, answered)
+	})
+}
+
+// editNamed edits tasks that may be workflows.
+func (d Direct) editNamed(ctx context.Context, ids []task.ID, e task.Edit, answered func(task.ID, error)) error {
+	tasks, err := d.Specs(ctx, ids)
+	if err != nil {
+		return fmt.Errorf("edit: %w", err)
+	}
+	isWorkflow := make(map[task.ID]bool)
+	for _, t := range tasks {
+		isWorkflow[t.ID] = t.Spec.Workflow != nil
+	}
+	var others []task.ID
+	for _, id := range ids {
+		if isWorkflow[id] {
+			answered(id, d.EditWorkflow(ctx, id, e))
+		} else {
+			others = append(others, id)
+		}
+	}
+	if len(others) == 0 {
+		return nil
+	}
+	return d.EditMany(ctx, others, e, answered)
+}
+
+// EditOne edits one task.
+func EditOne(ctx context.Context, c Controller, id task.ID, e task.Edit) error {
+	var reported error
+	err := c.Edit(ctx, Targets{IDs: []task.ID{id}}, e, func(_ task.ID, err error) { reported = err })
+	return cmp.Or(err, reported)
+}
+
+// confirmations returns a function that passes the master's answers to the report function.
+func confirmations(ctx context.Context, targets Targets, report func(task.ID, error)) func(task.ID, error) {
+	return func(id task.ID, err error) {
+		if err != nil && ctx.Err() != nil {
+			err = fmt.Errorf("%w: %w", ErrUnconfirmed, err)
+		}
+		// A matched task that no longer exists has finished and left the history.
+		isOver := errors.Is(err, submit.ErrFinal) || errors.Is(err, submit.ErrNoTask) && !errors.Is(err, submit.ErrGone)
+		if !targets.Matched || !isOver {
+			report(id, err)
+		}
+	}
+}
