@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -94,7 +95,7 @@ func markStarted(ctx context.Context, s assignmentClient, a *attempt) error {
 		case err == nil:
 			a.assigned = started
 			return nil
-		case !isTemporary(err) || ctx.Err() != nil:
+		case !attempts.IsTemporary(err) || ctx.Err() != nil:
 			return fmt.Errorf("mark %s as started: %w", path, err)
 		}
 		if err := pause.Wait(ctx); err != nil {
@@ -123,13 +124,6 @@ func tryMarkStarted(ctx context.Context, s assignmentClient, path string, starte
 		return ErrMoved
 	}
 	return err
-}
-
-// isTemporary reports whether a write that failed with err may succeed on retry. A bad version is
-// temporary: it only means that another client wrote after our read.
-func isTemporary(err error) bool {
-	return errors.Is(err, coordinator.ErrUnknownOutcome) || errors.Is(err, coordinator.ErrNoServer) ||
-		errors.Is(err, coordinator.ErrTryLater) || errors.Is(err, coordinator.ErrBadVersion)
 }
 
 // handleDrain applies a drain request from "mw drain". Masters stop assigning to a drained worker,

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 )
 
 // counterparts holds the input of the elements in one unit of an array that has a [task.EachElement]
@@ -38,9 +39,10 @@ func (d dependencyReader) writeCounterpart(ctx context.Context, a task.After) (a
 		return "", nil
 	}
 	if c.results == nil && !c.isWhole {
-		if err := d.readCounterparts(ctx, a); err != nil {
+		if c.results, err = d.Counterparts(ctx, a, array.Range{First: c.first, Last: c.last}); err != nil {
 			return "", err
 		}
+		c.isWhole = c.results == nil
 	}
 	if c.isWhole {
 		return d.writeTask(ctx, a)
@@ -51,43 +53,4 @@ func (d dependencyReader) writeCounterpart(ctx context.Context, a task.After) (a
 		name = fmt.Sprintf("%s.%010d", name, c.current)
 	}
 	return "", os.WriteFile(name, result, 0o600)
-}
-
-func (d dependencyReader) readCounterparts(ctx context.Context, dependency task.After) error {
-	c := d.counterparts
-	data, _, err := d.get(ctx, task.Path(dependency.Task))
-	if spec, _ := task.ParseSpec(data); err != nil || spec.Array == nil {
-		c.isWhole = err == nil
-		return err
-	}
-	shape, sources, err := d.findSources(ctx, dependency, dependency.Task)
-	if err != nil {
-		return err
-	}
-	results := make(map[int][]byte)
-	for run, states := range sources {
-		for position, l := range states {
-			if l.Ran() {
-				results[shape.Number(position)] = nil
-			}
-		}
-		a, err := d.readFinishedArray(ctx, run)
-		if err == nil {
-			err = d.readElementResults(ctx, a, states, func(position int, result []byte) error {
-				results[shape.Number(position)] = result
-				return nil
-			})
-		}
-		if err != nil {
-			return err
-		}
-	}
-	c.results = results
-	return nil
-}
-
-// ignores reports whether an element of a dependency is not needed as input.
-func (d dependencyReader) ignores(dependency task.After, number int, status task.Status) bool {
-	c := d.counterparts
-	return dependency.Each == task.EachElement && (status != task.StatusDone || number < c.first || number > c.last)
 }

@@ -90,7 +90,7 @@ func (d dependencyReader) stepNames(ctx context.Context, after []task.After) (ma
 	g.SetLimit(maxResultReads)
 	for i, a := range after {
 		g.Go(func() error {
-			spec, err := d.readSpec(reading, a.Task)
+			spec, err := d.ReadSpec(reading, a.Task)
 			found[i] = stepName{workflow.FileName(cmp.Or(spec.Step, spec.Name)), spec.Array != nil || spec.AwaitsItems()}
 			return err
 		})
@@ -105,18 +105,4 @@ func (d dependencyReader) stepNames(ctx context.Context, after []task.After) (ma
 		}
 	}
 	return names, nil
-}
-
-// readSpec reads a task's spec from /tasks or the history. A missing task has the zero spec.
-func (d dependencyReader) readSpec(ctx context.Context, id task.ID) (task.Spec, error) {
-	data, found, err := d.get(ctx, task.Path(id))
-	if found || err != nil {
-		spec, _ := task.ParseSpec(data) // an invalid spec has no name
-		return spec, err
-	}
-	seq, _ := id.Seq()
-	data, _, err = d.get(ctx, task.HistoryBlockPath(task.HistoryOf(seq)))
-	f, _ := task.ParseHistory(task.HistoryOf(seq), data).Find(seq)
-	spec, _ := f.Known()
-	return spec, err
 }

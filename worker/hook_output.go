@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/mwqueue/mw/internal/dependency"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -16,11 +17,11 @@ const endedSuffix = ".ended"
 // writeEndedOutput gives a hook the output of the task that triggered it. The worker reads the
 // output with its own credentials, because the hook's command may have none.
 func (w *Worker) writeEndedOutput(ctx context.Context, a *attempt) error {
-	last, found, err := lastAttempt(ctx, a.tasks, a.spec.HookOf)
+	last, found, err := dependency.LastAttempt(ctx, a.tasks, a.spec.HookOf)
 	if err != nil && !isPermanent(err) {
 		return fmt.Errorf("read the output of %s: %w", a.spec.HookOf, err)
 	}
-	text := endedOutput(a.spec.HookOf, last.Attempt, found)
+	text := endedOutput(a.spec.HookOf, last, found)
 	if w.isFunction(a.spec) {
 		a.endedText = string(text)
 		return nil

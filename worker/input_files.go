@@ -20,6 +20,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/internal/dependency"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -91,9 +92,7 @@ const cacheDir = "inputs"
 // isPermanentInputError reports whether no worker could obtain an input.
 func isPermanentInputError(err error) bool {
 	_, conflict := errors.AsType[*blob.ConflictError](err)
-	return conflict || missingResult(err) != nil || slices.ContainsFunc(
-		[]error{blob.ErrNotFound, blob.ErrMismatch, blob.ErrMalformed, blobstore.ErrNoStore, syscall.ENAMETOOLONG},
-		func(permanent error) bool { return errors.Is(err, permanent) })
+	return conflict || dependency.IsPermanent(err) || errors.Is(err, syscall.ENAMETOOLONG)
 }
 
 // inputFailure decides the outcome of an attempt whose inputs could not be provided. See

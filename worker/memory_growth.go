@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -16,7 +17,7 @@ const maxEarlierAttempts = 100
 func raiseMemory(ctx context.Context, a *attempt) error {
 	for n := a.number - 1; a.spec.MaxMemory > 0 && n >= max(1, a.number-maxEarlierAttempts); n-- {
 		var data []byte
-		err := retryTemporary(ctx, func() (err error) {
+		err := attempts.RetryTemporary(ctx, func() (err error) {
 			data, _, err = a.tasks.Get(ctx, task.AttemptPath(a.task, n))
 			return err
 		})

@@ -47,7 +47,7 @@ func (i *instance) register(ctx context.Context) error {
 			i.w.registered.Store(boottime.Now())
 			return nil
 		}
-		if ctx.Err() != nil || !isTemporary(err) {
+		if ctx.Err() != nil || !attempts.IsTemporary(err) {
 			return fmt.Errorf("register %s: %w", i.name, err)
 		}
 		if tries == 0 {

@@ -43,7 +43,7 @@ func (w *Worker) authorize(ctx context.Context, a *attempt) error {
 			a.fault = err
 			return nil
 		}
-		if !isTemporary(err) || pause.Wait(ctx) != nil {
+		if !attempts.IsTemporary(err) || pause.Wait(ctx) != nil {
 			return err
 		}
 	}

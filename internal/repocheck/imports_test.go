@@ -7,7 +7,7 @@ import (
 )
 
 // sharedByRoles lists the packages that the master, the worker and the client may all import.
-const sharedByRoles = "internal/blobstore internal/attempts internal/retries/... internal/workflow coordinator task/... direct httpguard boottime machine metrics internal/certexpiry internal/seal"
+const sharedByRoles = "internal/blobstore internal/attempts internal/dependency internal/retries/... internal/workflow coordinator task/... direct httpguard boottime machine metrics internal/certexpiry internal/seal"
 
 // importRules limits which packages of this module a package may import. Every rule that matches
 // a package applies to it. Test files are exempt.

@@ -1,4 +1,4 @@
-package worker
+package dependency
 
 import (
 	"cmp"
@@ -7,19 +7,116 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/direct"
+	"github.com/mwqueue/mw/internal/attempts"
+	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/internal/retries"
 	"github.com/mwqueue/mw/internal/retries/lookup"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
+
+// Elements passes the result of each element of the array that [Reader.Resolve] returned to the
+// write function, with the element's number. A later call for an element replaces an earlier call. If
+// no element has a result, Elements makes no call, so that waiting for a large array stays cheap.
+func (d Reader) Elements(ctx context.Context, dependency task.After, id task.ID, write func(number int, result []byte) error) error {
+	shape, sources, err := d.findSources(ctx, dependency, id)
+	if err != nil {
+		return err
+	}
+	written := make([]bool, shape.Count)
+	for run, states := range sources {
+		a, err := d.readFinishedArray(ctx, run)
+		if err != nil {
+			return err
+		}
+		if err := d.readElementResults(ctx, a, states, func(position int, result []byte) error {
+			if len(result) == 0 && !written[position] {
+				return nil
+			}
+			written[position] = true
+			return write(shape.Number(position), result)
+		}); err != nil {
+			return err
+		}
+	}
+	if !slices.Contains(written, true) {
+		return nil
+	}
+	for _, states := range sources {
+		for position, l := range states {
+			if l != array.NotChosen && !written[position] {
+				written[position] = true
+				if err := write(shape.Number(position), nil); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// Counterparts returns the results of a [task.EachElement] dependency's successful elements, for a
+// range of element numbers. It returns nil if the dependency is not an array in /tasks.
+func (d Reader) Counterparts(ctx context.Context, dependency task.After, numbers array.Range) (map[int][]byte, error) {
+	data, _, err := d.get(ctx, task.Path(dependency.Task))
+	if spec, _ := task.ParseSpec(data); err != nil || spec.Array == nil {
+		return nil, err
+	}
+	d.numbers = &numbers
+	shape, sources, err := d.findSources(ctx, dependency, dependency.Task)
+	if err != nil {
+		return nil, err
+	}
+	results := make(map[int][]byte)
+	for run, states := range sources {
+		for position, l := range states {
+			if l.Ran() {
+				results[shape.Number(position)] = nil
+			}
+		}
+		a, err := d.readFinishedArray(ctx, run)
+		if err == nil {
+			err = d.readElementResults(ctx, a, states, func(position int, result []byte) error {
+				results[shape.Number(position)] = result
+				return nil
+			})
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return results, nil
+}
+
+// ignores reports whether an element of a dependency is not needed as input.
+func (d Reader) ignores(number int, status task.Status) bool {
+	return d.numbers != nil && (status != task.StatusDone || number < d.numbers.First || number > d.numbers.Last)
+}
+
+// VisitElements calls the visit function with the record of every element that ran.
+func (d Reader) VisitElements(ctx context.Context, dependency task.After, id task.ID, visit func(string, task.Attempt) error) error {
+	shape, sources, err := d.findSources(ctx, dependency, id)
+	if err != nil {
+		return err
+	}
+	for run, states := range sources {
+		a, err := d.readFinishedArray(ctx, run)
+		if err != nil {
+			return err
+		}
+		if err := d.readRecords(ctx, a, states, make([]bool, len(states)), func(position int, r task.Attempt) error {
+			return visit(fmt.Sprintf("%s.%d", run.Short(), shape.Number(position)), r)
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // A finishedArray is a dependency that is a job array, or another run of its retry family.
 type finishedArray struct {
@@ -29,7 +126,7 @@ type finishedArray struct {
 }
 
 // readFinishedArray reads the spec and the counts of an array whose znodes must still exist.
-func (d dependencyReader) readFinishedArray(ctx context.Context, id task.ID) (a finishedArray, err error) {
+func (d Reader) readFinishedArray(ctx context.Context, id task.ID) (a finishedArray, err error) {
 	data, found, err := d.get(ctx, task.Path(id))
 	if err != nil {
 		return a, err
@@ -44,55 +141,13 @@ func (d dependencyReader) readFinishedArray(ctx context.Context, id task.ID) (a 
 }
 
 func errElementsGone(id task.ID) error {
-	return missingResultError(fmt.Sprintf("the results of array %s are missing: the history does not keep the elements of an array", id))
-}
-
-// writeArray writes one file per element of an array, under the name of the dependency. If no
-// element has a result, it writes one empty file, so that waiting for a large array stays cheap.
-func (d dependencyReader) writeArray(ctx context.Context, dependency task.After, id task.ID) error {
-	shape, sources, err := d.findSources(ctx, dependency, id)
-	if err != nil {
-		return err
-	}
-	name, written := filepath.Join(d.dir, string(dependency.Task)), make([]bool, shape.Count)
-	write := func(position int, result []byte) error {
-		written[position] = true
-		// The padding makes shells list the files in element order.
-		return cmp.Or(ctx.Err(), os.WriteFile(fmt.Sprintf("%s.%010d", name, shape.Number(position)), result, 0o600))
-	}
-	for run, states := range sources {
-		a, err := d.readFinishedArray(ctx, run)
-		if err != nil {
-			return err
-		}
-		if err := d.readElementResults(ctx, a, states, func(position int, result []byte) error {
-			if len(result) == 0 && !written[position] {
-				return nil
-			}
-			return write(position, result)
-		}); err != nil {
-			return err
-		}
-	}
-	if !slices.Contains(written, true) {
-		return os.WriteFile(name, nil, 0o600)
-	}
-	for _, states := range sources {
-		for position, l := range states {
-			if l != array.NotChosen && !written[position] {
-				if err := write(position, nil); err != nil {
-					return err
-				}
-			}
-		}
-	}
-	return nil
+	return MissingError(fmt.Sprintf("the results of array %s are missing: the history does not keep the elements of an array", id))
 }
 
 // findSources determines which run provides the result of each element: the array or one of its
 // retries. It returns the element states of each such run, with [array.NotChosen] for the elements
 // that another run provides. A retry that replaces an array stands for all of that array's elements.
-func (d dependencyReader) findSources(ctx context.Context, dependency task.After, id task.ID) (shape task.Array, sources map[task.ID][]array.Letter, err error) {
+func (d Reader) findSources(ctx context.Context, dependency task.After, id task.ID) (shape task.Array, sources map[task.ID][]array.Letter, err error) {
 	sources = make(map[task.ID][]array.Letter)
 	var found []bool
 	for first := true; ; first = false {
@@ -110,11 +165,11 @@ func (d dependencyReader) findSources(ctx context.Context, dependency task.After
 		for _, s := range spans {
 			letter, ended := array.LetterOf(s.Status)
 			for position := s.First; position <= min(s.Last, shape.Count-1); position++ {
-				if found[position] || d.ignores(dependency, shape.Number(position), s.Status) {
+				if found[position] || d.ignores(shape.Number(position), s.Status) {
 					continue
 				}
 				if !ended {
-					return shape, nil, missingResultError(fmt.Sprintf("the result of %s.%d is missing: the element has not finished", s.Run.Short(), shape.Number(position)))
+					return shape, nil, MissingError(fmt.Sprintf("the result of %s.%d is missing: the element has not finished", s.Run.Short(), shape.Number(position)))
 				}
 				if sources[s.Run] == nil {
 					sources[s.Run] = slices.Repeat([]array.Letter{array.NotChosen}, shape.Count)
@@ -130,14 +185,14 @@ func (d dependencyReader) findSources(ctx context.Context, dependency task.After
 }
 
 // readSpans returns the states of an array's elements, optionally counting its retries.
-func (d dependencyReader) readSpans(ctx context.Context, id task.ID, withRetries bool) (spans []retries.Span, err error) {
-	err = retryTemporary(ctx, func() error {
+func (d Reader) readSpans(ctx context.Context, id task.ID, withRetries bool) (spans []retries.Span, err error) {
+	err = attempts.RetryTemporary(ctx, func() error {
 		if withRetries {
-			o, err := d.retries.Outcome(ctx, d.session, id, lookup.Everything)
+			o, err := d.Retries.Outcome(ctx, d.Session, id, lookup.Everything)
 			spans = o.Elements
 			return err
 		}
-		runs, err := lookup.Read(ctx, d.session, []retries.Link{{ID: id}})
+		runs, err := lookup.Read(ctx, d.Session, []retries.Link{{ID: id}})
 		if len(runs) > 0 {
 			spans = runs[0].Elements
 		}
@@ -155,7 +210,7 @@ const recordsTimeout = 5 * time.Second
 
 // readElementResults passes the result of every element that ran to the write function. A later
 // call for an element replaces an earlier call. Elements without a result may be omitted.
-func (d dependencyReader) readElementResults(ctx context.Context, a finishedArray, states []array.Letter, write func(int, []byte) error) error {
+func (d Reader) readElementResults(ctx context.Context, a finishedArray, states []array.Letter, write func(int, []byte) error) error {
 	ran := func(position int) bool { return position >= 0 && position < len(states) && states[position].Ran() }
 	known := make([]bool, len(states))
 	for k := 0; ; k++ {
@@ -182,7 +237,7 @@ func (d dependencyReader) readElementResults(ctx context.Context, a finishedArra
 		return nil
 	}
 	return d.readRecords(ctx, a, states, known, func(position int, r task.Attempt) error {
-		result, err := d.loadResult(ctx, task.ID(fmt.Sprintf("%s.%d", a.id.Short(), a.spec.Array.Number(position))), r)
+		result, err := d.LoadResult(ctx, task.ID(fmt.Sprintf("%s.%d", a.id.Short(), a.spec.Array.Number(position))), r)
 		if err != nil {
 			return err
 		}
@@ -192,7 +247,7 @@ func (d dependencyReader) readElementResults(ctx context.Context, a finishedArra
 
 // readRecords passes the record of each element that ran and is not known to the read function, and
 // marks the element as known. It reads the blob store first, and then asks the workers.
-func (d dependencyReader) readRecords(ctx context.Context, a finishedArray, states []array.Letter, known []bool, read func(int, task.Attempt) error) error {
+func (d Reader) readRecords(ctx context.Context, a finishedArray, states []array.Letter, known []bool, read func(int, task.Attempt) error) error {
 	accept := func(position int, r task.Attempt) error {
 		if position < 0 || position >= len(states) || known[position] || !states[position].Ran() || !states[position].Matches(r) {
 			return nil
@@ -237,13 +292,13 @@ func missingElements(a finishedArray, states []array.Letter, known []bool, unrea
 	if unreachable != nil {
 		text += fmt.Sprintf(" (%v)", unreachable)
 	}
-	return missingResultError(text)
+	return MissingError(text)
 }
 
 // fetchRecords passes every worker's records of an array's elements to the read function. The first
 // result is the last error from a worker, and the second is any other error.
-func (d dependencyReader) fetchRecords(ctx context.Context, a finishedArray, read func(int, task.Attempt) error) (unreachable, err error) {
-	instances, _, err := d.s.Children(ctx, task.WorkersPath)
+func (d Reader) fetchRecords(ctx context.Context, a finishedArray, read func(int, task.Attempt) error) (unreachable, err error) {
+	instances, _, err := d.Tasks.Children(ctx, task.WorkersPath)
 	if err != nil {
 		return nil, err
 	}
@@ -259,7 +314,7 @@ func (d dependencyReader) fetchRecords(ctx context.Context, a finishedArray, rea
 			continue
 		}
 		var readErr error
-		client := http.Client{Transport: direct.Transport(at, direct.Addrs(at, d.session.LocalAddr(), d.servers)...)}
+		client := http.Client{Transport: direct.Transport(at, direct.Addrs(at, d.Session.LocalAddr(), d.Servers)...)}
 		err = getRecords(ctx, &client, url, func(position int, r task.Attempt) bool {
 			readErr = read(position, r)
 			return readErr == nil
@@ -307,14 +362,26 @@ func getRecords(ctx context.Context, client *http.Client, url string, yield func
 	return nil
 }
 
-// get reads a znode. It retries temporary errors until ctx is done.
-func (d dependencyReader) get(ctx context.Context, path string) (data []byte, found bool, err error) {
-	err = retryTemporary(ctx, func() (err error) {
-		data, _, err = d.s.Get(ctx, path)
+// readStoredRecords passes the blob store's records of the unknown elements to the read function.
+func (d Reader) readStoredRecords(ctx context.Context, id task.ID, states []array.Letter, known []bool, read func(int, task.Attempt) error) error {
+	if settings, err := d.Blobs.Settings(ctx); settings.URL == "" || !slices.Contains(known, false) {
 		return err
-	})
-	if errors.Is(err, coordinator.ErrNoNode) {
-		return nil, false, nil
 	}
-	return data, err == nil, err
+	records := blobstore.NewElementReader(d.Blobs.Store(d.Patience), blobstore.TaskNamespace(d.Tree, id), len(states)-1)
+	for position, state := range states {
+		if !state.Ran() || known[position] {
+			continue
+		}
+		e, found, err := records.Find(ctx, position)
+		if IsPermanent(err) {
+			return MissingError(fmt.Sprintf("the records of array %s are missing: %v", id, err))
+		}
+		if found {
+			err = read(position, e.Attempt)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
