@@ -67,7 +67,7 @@ func (r reader) unreported(ctx context.Context, units []board.Owing) (left []arr
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			left = append(left, array.ParseAssignment(data).Left(array.Unit{Range: o.Unit.Elements()}))
+			left = append(left, array.ParseAssignment(data).Unreported(array.Unit{Range: o.Unit.Elements()})...)
 			return nil
 		})
 	}

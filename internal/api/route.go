@@ -70,7 +70,7 @@ type Route struct {
 const (
 	DefaultMaxBody = 1 << 20
 	MaxBatchBody   = 16 << 20 // batches of tasks, and long lists of IDs or elements
-	MaxArrayBody   = 96 << 20 // the 64 MiB of values that an array can have, in base64
+	MaxArrayBody   = 96 << 20 // 64 MiB of array values, arguments or results, in base64
 )
 
 // MaxBatch is the maximum number of tasks that one request can submit, look up or wait for.

@@ -21,11 +21,11 @@ var (
 		Summary: "Renew a remote worker's lease, and report progress",
 	}
 	FetchJobs = Call[Named[Fetch], Fetched]{
-		Name: "fetchJobs", Method: "POST", Path: "/v1/remote-workers/{name}/fetch", Role: auth.Worker, MaxBody: MaxBatchBody,
+		Name: "fetchJobs", Method: "POST", Path: "/v1/remote-workers/{name}/fetch", Role: auth.Worker, MaxBody: MaxArrayBody,
 		Summary: "Report finished jobs, and wait for new jobs and cancellations",
 	}
 	ReportJobs = Call[Named[Reports], Reported]{
-		Name: "reportJobs", Method: "POST", Path: "/v1/remote-workers/{name}/reports", Role: auth.Worker, MaxBody: MaxBatchBody,
+		Name: "reportJobs", Method: "POST", Path: "/v1/remote-workers/{name}/reports", Role: auth.Worker, MaxBody: MaxArrayBody,
 		Summary: "Report finished jobs",
 	}
 	DeregisterWorker = Call[Name, None]{
@@ -110,6 +110,9 @@ type Job struct {
 	Name           string            `json:"name,omitempty"`
 	Queue          string            `json:"queue"`
 	Owner          string            `json:"owner,omitempty"`
+	Workflow       task.ID           `json:"workflow,omitempty" doc:"The workflow of which the task is a step."`
+	Step           string            `json:"step,omitempty" doc:"The step's name."`
+	CPUs           int               `json:"cpus,omitempty" doc:"The number of slots that the job occupies. Default: 1."`
 	Env            map[string]string `json:"env,omitempty"`
 	Secrets        map[string]string `json:"secrets,omitempty"`
 	ScheduledAt    time.Time         `json:"scheduled_at,omitzero"`
@@ -125,7 +128,8 @@ type DependencyResult struct {
 	Task     task.ID            `json:"task"`
 	Name     string             `json:"name,omitempty" doc:"The name of the step or task."`
 	Result   task.Tail          `json:"result,omitempty"`
-	Elements []JobElementResult `json:"elements,omitempty" doc:"The elements of an array that have a result, in order."`
+	Array    bool               `json:"array,omitempty" doc:"The dependency is a job array or a fan-out."`
+	Elements []JobElementResult `json:"elements,omitempty" doc:"The elements of an array that have a result, in order. For after-each, only the element with the job's index."`
 }
 
 // A JobElementResult is the result of one element of a dependency.
@@ -143,9 +147,9 @@ type Reports struct {
 type JobReport struct {
 	ID         string    `json:"id"`
 	Outcome    string    `json:"outcome" doc:"One of done, failed, snoozed, timed_out, expired, cancelled, interrupted and returned."`
-	Result     task.Tail `json:"result,omitempty" doc:"At most 64 KiB."`
+	Result     task.Tail `json:"result,omitempty" doc:"At most 64 MiB. Without a blob store, at most 64 KiB, or 1 KiB for an array element."`
 	Error      string    `json:"error,omitempty"`
-	Stdout     task.Tail `json:"stdout,omitempty" doc:"The complete output. Only its end is stored."`
+	Stdout     task.Tail `json:"stdout,omitempty" doc:"The complete output. Without a blob store, only its end is stored."`
 	Stderr     task.Tail `json:"stderr,omitempty"`
 	Took       Duration  `json:"took,omitzero" doc:"The run time."`
 	Permanent  bool      `json:"permanent,omitempty" doc:"The failure must not be retried."`

@@ -16,7 +16,7 @@ import (
 // uses them, because it has already parsed its flags.
 var (
 	SubmitTasks = Call[Submission[TaskOrBatch], Submitted]{
-		Name: "submitTasks", Method: "POST", Path: "/v1/tasks", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxBatchBody,
+		Name: "submitTasks", Method: "POST", Path: "/v1/tasks", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody,
 		Summary: "Submit one task, or a list of independent tasks",
 	}
 	SubmitSpecs = Call[Submission[Specs], Submitted]{

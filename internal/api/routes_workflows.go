@@ -12,7 +12,7 @@ import (
 // These routes submit and inspect workflows. The routes under /v1/tasks accept a workflow's ID too.
 var (
 	SubmitWorkflow = Call[Submission[Workflow], SubmittedWorkflow]{
-		Name: "submitWorkflow", Method: "POST", Path: "/v1/workflows", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxBatchBody,
+		Name: "submitWorkflow", Method: "POST", Path: "/v1/workflows", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody,
 		Summary: "Submit tasks that depend on each other, either all or none",
 	}
 	SubmitWorkflowSpec = Call[Submission[task.Spec], ops.WorkflowRef]{

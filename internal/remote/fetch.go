@@ -1,8 +1,9 @@
 package remote
 
 import (
-	"cmp"
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -40,44 +41,86 @@ func (w *Worker) Fetch(ctx context.Context, in api.Fetch) (out api.Fetched, err 
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var changes <-chan coordinator.Children
+	changes := changeWatcher{s: w.s, changed: make(chan struct{}, 1)}
 	var overdue <-chan time.Time
 	for timeout, isOverdue := time.After(time.Duration(in.Wait)), false; ; {
 		jobs, err := w.listJobs(ctx)
 		if err != nil {
 			return out, err
 		}
+		d := delivery{Worker: w, now: w.serverTime(jobs), held: len(held), limit: in.Max, jobs: out.Jobs}
 		var fresh []*job
 		fresh, out.Stop = compare(jobs, held, stopping)
-		surplus, err := w.deliver(ctx, fresh, len(held), in.Max, &out)
-		if err != nil || len(out.Jobs)+len(out.Stop) > 0 || in.Wait == 0 {
+		err = d.run(ctx, fresh)
+		if out.Jobs = d.jobs; err != nil || len(out.Jobs)+len(out.Stop) > 0 || in.Wait == 0 {
 			return out, err
 		}
 		if isOverdue {
-			if _, err := w.commit(ctx, handBack(surplus)); err != nil {
+			if err := w.handBackUndelivered(ctx, d.surplus); err != nil {
 				return out, err
 			}
 			isOverdue, overdue = false, nil
-		} else if len(surplus) > 0 && overdue == nil {
+		} else if len(d.surplus) > 0 && overdue == nil {
 			overdue = time.After(surplusWait)
 		}
-		if changes == nil {
-			changes = w.s.FollowChildren(ctx, task.AssignmentsPath(w.instance))
-		}
+		changes.watch(ctx, w, jobs)
 		select {
-		case _, ok := <-changes:
-			if !ok {
-				return out, cmp.Or(context.Cause(ctx), coordinator.ErrSessionLost)
-			}
+		case <-changes.changed:
 		case <-overdue:
 			isOverdue = true
 		case <-timeout:
 			return out, nil
+		case <-ctx.Done():
+			return out, context.Cause(ctx)
 		}
 	}
 }
 
-// compare returns the assignments that the worker does not hold, and the held jobs that it must stop.
+// A changeWatcher wakes a waiting fetch. It also wakes the fetch if the session ends, so that the next read fails.
+type changeWatcher struct {
+	s       *coordinator.Session
+	changed chan struct{} // capacity 1
+	ranges  map[task.ID]bool
+}
+
+// watch follows the worker's list of assignments until ctx is done. It also follows the ranges with held
+// elements, because the report of an element does not change the list.
+func (c *changeWatcher) watch(ctx context.Context, w *Worker, jobs []*job) {
+	if c.ranges == nil {
+		c.ranges = make(map[task.ID]bool)
+		go notify(c.changed, c.s.FollowChildren(ctx, task.AssignmentsPath(w.instance)))
+	}
+	for _, j := range jobs {
+		if r := j.elements; r != nil && r.Len() > 1 && !c.ranges[j.task] && slices.ContainsFunc(r.elements, func(e elementInfo) bool { return e.held }) {
+			c.ranges[j.task] = true
+			go notify(c.changed, c.s.FollowData(ctx, w.path(j)))
+		}
+	}
+}
+
+func notify[T any](changed chan<- struct{}, values <-chan T) {
+	for ok := true; ok; {
+		_, ok = <-values
+		select {
+		case changed <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// serverTime returns the latest known time of ZooKeeper's clock.
+func (w *Worker) serverTime(jobs []*job) time.Time {
+	now := w.renewed
+	for _, j := range jobs {
+		if j.stat.Mtime.After(now) {
+			now = j.stat.Mtime
+		}
+	}
+	return now
+}
+
+// compare marks the held elements. It returns the assignments that may have jobs to deliver, and the held
+// jobs that the worker must stop.
 func compare(jobs []*job, held []jobID, stopping map[string]bool) (fresh []*job, stop []api.JobStop) {
 	byTask, isHeld := make(map[task.ID]*job, len(jobs)), make(map[*job]bool, len(held))
 	for _, j := range jobs {
@@ -87,7 +130,12 @@ func compare(jobs []*job, held []jobID, stopping map[string]bool) (fresh []*job,
 	for _, id := range held {
 		reason := "revoked"
 		if j := byTask[id.task]; j != nil && j.matches(id) {
-			if isHeld[j] = true; !j.mustStop() {
+			cancelled := j.cancelled
+			if isHeld[j] = true; j.elements != nil {
+				e := j.elements.at(id.position)
+				e.held, cancelled = true, e.cancelled
+			}
+			if !cancelled {
 				continue
 			}
 			reason = "cancelled"
@@ -97,91 +145,179 @@ func compare(jobs []*job, held []jobID, stopping map[string]bool) (fresh []*job,
 		}
 	}
 	for _, j := range jobs {
-		if _, isTask := j.task.Seq(); (isTask || j.element != nil) && !isHeld[j] {
+		if _, isTask := j.task.Seq(); isTask && !isHeld[j] || j.elements != nil {
 			fresh = append(fresh, j)
 		}
 	}
 	return fresh, stop
 }
 
-// deliver adds jobs to the response. It finishes the jobs that must not run, and returns the jobs
-// for which the worker has no room.
-func (w *Worker) deliver(ctx context.Context, fresh []*job, held, limit int, out *api.Fetched) (surplus []*job, err error) {
-	var finished []*report
-	size, isolated := 0, false
-	for _, j := range fresh {
-		if j.mustStop() {
-			finished = append(finished, &report{job: j})
-			continue
-		}
-		if len(out.Jobs) >= limit || size >= maxFetchBytes || isolated {
-			surplus = append(surplus, j)
-			continue
-		}
-		resultBytes, err := w.loadInputs(ctx, j)
-		if err != nil {
-			return nil, err
-		}
-		now := j.stat.Ctime // the latest known server time
-		if w.renewed.After(now) {
-			now = w.renewed
-		}
-		expired := !j.expires.IsZero() && !j.expires.After(now)
-		if expired || j.fault != nil {
-			record := task.Attempt{Outcome: task.OutcomeExpired}
-			if !expired {
-				record = task.Attempt{Outcome: task.OutcomeFailed, Exit: exitCannotRun, Error: j.fault.Error(), Permanent: true}
-			}
-			r, err := w.conclude(ctx, j, record, 0)
-			if err != nil {
-				return nil, err
-			}
-			finished, j.after = append(finished, r), nil
-			continue
-		}
-		if j.assigned.Marked() || j.spec.AtMostOnce || j.spec.Timeout > 0 {
-			// The job counts as started from now on, so it must not wait for a slot.
-			if busy := held + len(out.Jobs); busy >= w.registration.Slots || j.assigned.Suspect() && busy > 0 {
-				surplus, j.after = append(surplus, j), nil
-				continue
-			}
-			if err := w.markStarted(ctx, j); coordinator.IsOutdated(err) {
-				continue
-			} else if err != nil {
-				return nil, err
-			}
-			isolated = j.assigned.Suspect()
-		}
-		size += j.size() + resultBytes
-		out.Jobs = append(out.Jobs, w.describe(j, now))
+// handBackUndelivered returns the jobs that the worker has not received to the master.
+func (w *Worker) handBackUndelivered(ctx context.Context, assignments []*job) error {
+	var jobs []*job
+	for _, j := range assignments {
+		jobs = append(jobs, j.undelivered()...)
 	}
-	_, err = w.commit(ctx, finished)
-	return surplus, err
-}
-
-// loadInputs loads a job with its value and the results of its dependencies. It returns the results' size.
-func (w *Worker) loadInputs(ctx context.Context, j *job) (size int, err error) {
-	if err = w.load(ctx, j); err == nil && j.fault == nil && j.element != nil {
-		err = w.loadValue(ctx, j)
-	}
-	if err != nil || j.fault != nil {
-		return 0, err
-	}
-	return w.loadResults(ctx, j)
-}
-
-// markStarted writes the start time that the master needs if the worker dies; see [task.Assignment].
-func (w *Worker) markStarted(ctx context.Context, j *job) error {
-	j.assigned.Started, j.assigned.Alone = time.Now().UnixMilli(), j.assigned.Suspect()
-	data := j.assigned.Encode()
-	if e := j.element; e != nil {
-		e.owed.Begun = e.position + 1
-		data = array.Assignment{Assignment: j.assigned, Owed: e.owed}.Encode()
-	}
-	_, err := w.s.Commit(ctx,
-		coordinator.CheckOp(task.WorkerPath(w.instance), coordinator.AnyVersion),
-		coordinator.SetOp(w.path(j), data, j.stat.Version))
+	_, err := w.commit(ctx, handBack(jobs))
 	return err
+}
+
+// A delivery selects the jobs of one response.
+type delivery struct {
+	*Worker
+	now         time.Time // in server time
+	held, limit int
+
+	jobs     []api.Job
+	size     int       // of the jobs, in bytes
+	closed   bool      // no further job may be delivered
+	starts   []*job    // the jobs that count as started on delivery
+	finished []*report // the jobs that must not run
+	surplus  []*job    // the assignments with jobs for which the worker has no room
+}
+
+func (d *delivery) isFull() bool {
+	return d.closed || len(d.jobs) >= d.limit || d.size >= maxFetchBytes
+}
+
+// run selects jobs from the assignments, oldest first. It records the jobs that must not run.
+func (d *delivery) run(ctx context.Context, fresh []*job) error {
+	var old []*job
+	for _, j := range fresh {
+		left, err := false, error(nil)
+		switch {
+		case j.elements != nil:
+			left, err = d.addRange(ctx, j)
+		case j.cancelled:
+			d.finished = append(d.finished, &report{job: j})
+		case d.isFull():
+			left = true
+		default:
+			if err = d.load(ctx, j); err == nil {
+				left, err = d.add(ctx, j, new(*sharedInputs))
+			}
+		}
+		switch {
+		case err != nil:
+			return err
+		case left && j.elements != nil && d.now.Sub(j.stat.Ctime) > array.KeepFor: // Other workers may be idle.
+			old = append(old, j)
+		case left:
+			d.surplus = append(d.surplus, j)
+		}
+	}
+	if err := d.markStarted(ctx); err != nil {
+		return err
+	}
+	if _, err := d.commit(ctx, stopAtFailure(d.finished)); err != nil {
+		return err
+	}
+	return d.handBackUndelivered(ctx, old)
+}
+
+// addRange adds the elements of a range, and reports whether any element is left undelivered.
+func (d *delivery) addRange(ctx context.Context, j *job) (left bool, err error) {
+	r, shared := j.elements, new(*sharedInputs)
+	isBusy := slices.ContainsFunc(r.elements, func(e elementInfo) bool { return e.held })
+	for position := range r.openPositions {
+		e := r.at(position)
+		switch {
+		case e.held:
+			continue
+		case e.cancelled || e.letter.Ended():
+			d.finished = append(d.finished, &report{job: j.element(position)})
+			continue
+		case left || d.isFull():
+			left = true
+			continue
+		}
+		if err := d.load(ctx, j); err != nil {
+			return false, err
+		}
+		if left = isBusy && runsSequentially(j); !left {
+			n := len(d.jobs)
+			if left, err = d.add(ctx, j.element(position), shared); err != nil {
+				return false, err
+			}
+			e.held = len(d.jobs) > n
+			isBusy = isBusy || e.held || j.spec.Array != nil && j.spec.Array.MaxFails > 0
+		}
+	}
+	return left, nil
+}
+
+// add delivers a loaded job, or finishes it if it cannot run. It reports whether the job is left for later.
+func (d *delivery) add(ctx context.Context, j *job, shared **sharedInputs) (left bool, err error) {
+	expired := !j.expires.IsZero() && !j.expires.After(d.now)
+	if !expired && j.fault == nil {
+		// A job that counts as started must not wait for a slot. Later jobs must not take that slot.
+		if busy := d.held + len(d.jobs); j.startsOnDelivery() && (busy >= d.registration.Slots || j.assigned.Suspect() && busy > 0) {
+			d.closed = true
+			return true, nil
+		}
+		if err := d.loadInputs(ctx, j, shared, d.limit-len(d.jobs)-1); err != nil {
+			return false, err
+		}
+	}
+	if expired || j.fault != nil {
+		record := task.Attempt{Outcome: task.OutcomeExpired}
+		if !expired {
+			record = task.Attempt{Outcome: task.OutcomeFailed, Exit: exitCannotRun, Error: j.fault.Error(), Permanent: true}
+		}
+		r, err := d.conclude(ctx, j, record, 0)
+		d.finished, j.spec.Payload = append(d.finished, r), nil
+		return false, err
+	}
+	if j.startsOnDelivery() {
+		d.starts = append(d.starts, j)
+		d.closed = j.assigned.Suspect()
+	}
+	d.jobs, d.size = append(d.jobs, d.describe(j, d.now)), d.size+j.size()
+	return false, nil
+}
+
+// markStarted writes the start times that the master needs if the worker dies; see [task.Assignment]. It
+// removes a job from the response if its assignment has changed.
+func (d *delivery) markStarted(ctx context.Context) error {
+	for todo := d.starts; len(todo) > 0; {
+		ops, size := []coordinator.Op{coordinator.CheckOp(task.WorkerPath(d.instance), coordinator.AnyVersion)}, 0
+		for _, j := range todo {
+			op := coordinator.SetOp(d.path(j), j.startRecord(), j.stat.Version)
+			if size += op.Size(); len(ops) > 1 && (size > coordinator.MaxMultiBytes || len(ops) == coordinator.MaxMultiOps) {
+				break
+			}
+			ops = append(ops, op)
+		}
+		_, err := d.s.Commit(ctx, ops...)
+		if refusal, ok := errors.AsType[*coordinator.MultiError](err); ok && refusal.Index > 0 && coordinator.IsOutdated(err) {
+			id := todo[refusal.Index-1].String()
+			d.jobs = slices.DeleteFunc(d.jobs, func(j api.Job) bool { return j.ID == id })
+			todo = slices.Delete(todo, refusal.Index-1, refusal.Index)
+			continue
+		}
+		if err != nil {
+			return expiredIfMissing(err)
+		}
+		for _, j := range todo[:len(ops)-1] {
+			if r := j.elements; r != nil {
+				r.owed.Begun, r.version = j.position+1, r.version+1
+			}
+		}
+		todo = todo[len(ops)-1:]
+	}
+	return nil
+}
+
+// startRecord returns the data of an assignment whose job has started.
+func (j *job) startRecord() []byte {
+	a := j.assigned
+	a.Started, a.Alone = time.Now().UnixMilli(), a.Suspect()
+	if j.elements == nil {
+		return a.Encode()
+	}
+	owed := j.elements.owed
+	owed.Begun = j.position + 1
+	return array.Assignment{Assignment: a, Owed: owed}.Encode()
 }
 
 func (w *Worker) describe(j *job, now time.Time) api.Job {
@@ -189,10 +325,10 @@ func (w *Worker) describe(j *job, now time.Time) api.Job {
 	out := api.Job{
 		ID: j.String(), Task: j.id(), After: j.after, Attempt: j.attempt, Fence: j.fence, IdempotencyKey: attempts.IdempotencyKey(attempts.TreeID(w.tasks), j.runID(), s.Key),
 		Handler: s.Handler, Payload: s.Payload, Name: s.Name, Queue: s.QueueName(), Owner: s.Owner, Env: s.Env, Secrets: j.secrets,
-		ScheduledAt: s.ScheduledAt, Timeout: time.Duration(s.Timeout).Seconds(),
+		CPUs: int(s.Needs[task.CPUs]), Workflow: s.StepOf, Step: s.Step, ScheduledAt: s.ScheduledAt, Timeout: time.Duration(s.Timeout).Seconds(),
 	}
-	if j.element != nil {
-		out.Index = new(s.Array.Number(j.element.position))
+	if j.elements != nil {
+		out.Index = new(s.Array.Number(j.position))
 	}
 	if !j.expires.IsZero() {
 		out.ExpiresIn = j.expires.Sub(now).Seconds()

@@ -19,45 +19,61 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// A jobID identifies one assignment. It includes the attempt's number, which a cancelled assignment
-// may lack.
+// A jobID identifies one attempt. It includes the attempt's number, which a cancelled assignment may lack.
 type jobID struct {
-	task    task.ID
-	attempt int
-	fence   int64
+	task     task.ID // the assignment's name
+	attempt  int
+	fence    int64
+	position int // of an array element; noElement otherwise
 }
 
-func (id jobID) String() string { return fmt.Sprintf("%s:%d:%d", id.task, id.attempt, id.fence) }
+const noElement = -1
+
+func (id jobID) String() string {
+	text := string(id.task) + ":" + strconv.Itoa(id.attempt) + ":" + strconv.FormatInt(id.fence, 10)
+	if id.position != noElement {
+		text += ":" + strconv.Itoa(id.position)
+	}
+	return text
+}
 
 func parseJobID(text string) (id jobID, err error) {
 	name, rest, _ := strings.Cut(text, ":")
-	attempt, fence, _ := strings.Cut(rest, ":")
-	id.task = task.ID(name)
+	attempt, rest, _ := strings.Cut(rest, ":")
+	fence, position, _ := strings.Cut(rest, ":")
+	id.task, id.position = task.ID(name), noElement
 	id.attempt, _ = strconv.Atoi(attempt)
 	id.fence, _ = strconv.ParseInt(fence, 10, 64)
-	_, isMarker, isUnit := array.ParseUnit(name)
-	if _, ok := id.task.Seq(); !ok && !isUnit || isMarker || id.attempt < 1 || id.attempt > task.MaxAttempts || id.String() != text {
+	_, ok := id.task.Seq()
+	if !ok {
+		u, isMarker, isUnit := array.ParseUnit(name)
+		id.position, _ = strconv.Atoi(position)
+		ok = isUnit && !isMarker && u.First <= id.position && id.position <= u.Last
+	}
+	if !ok || id.attempt < 1 || id.attempt > task.MaxAttempts || id.String() != text {
 		return id, invalidf("%.80q is not a job ID; use the id of a fetched job", text)
 	}
 	return id, nil
 }
 
-// A job is an assignment of a remote worker.
+// A job is an assignment of a remote worker, or one element of an assigned range.
 type job struct {
 	jobID
 	assigned  task.Assignment
 	stat      coordinator.Stat // of the assignment
 	cancelled bool             // the assignment is a cancel marker, whose zxid is not the job's fence
-	element   *element         // nil unless the task is an array
+	elements  *elementRange    // nil unless the task is an array; shared by the jobs of one range
+	cancels   *array.Unit      // set if the znode is a request to cancel elements
 
 	// These fields are set by Worker.load.
+	loaded  bool
 	owner   string // the verified owner, if the task has secrets
 	spec    task.Spec
 	fault   error     // why the task cannot run
 	expires time.Time // in server time; zero if the task does not expire
 	secrets map[string]string
 
-	after []api.DependencyResult // set by Worker.loadResults
+	after []api.DependencyResult // set by Worker.loadInputs
 }
 
 // newMask returns a masker for the job's secrets. The job does not keep it, because a masker can take
@@ -72,7 +88,15 @@ func (j *job) size() int {
 			n += len(name) + len(value)
 		}
 	}
+	for _, r := range j.after {
+		n += resultSize(r)
+	}
 	return n
+}
+
+// startsOnDelivery reports whether the job counts as started when the worker receives it.
+func (j *job) startsOnDelivery() bool {
+	return j.assigned.Marked() || j.spec.AtMostOnce || j.spec.Timeout > 0
 }
 
 func (w *Worker) path(j *job) string {
@@ -97,13 +121,34 @@ func (w *Worker) readJobs(ctx context.Context, names []string) ([]*job, error) {
 		}
 		name, cancelled := task.CutCancel(names[i])
 		a := task.ParseAssignment(got.Bytes)
-		jobs[i] = &job{jobID: jobID{task.ID(name), a.Attempt, got.Stat.Czxid}, assigned: a, stat: got.Stat, cancelled: cancelled}
-		if u, _, ok := array.ParseUnit(name); ok {
-			jobs[i].element = newElement(u, array.ParseAssignment(got.Bytes).Owed)
-			jobs[i].attempt = jobs[i].element.letter.Charged() + 1
+		jobs[i] = &job{jobID: jobID{task.ID(name), a.Attempt, got.Stat.Czxid, noElement}, assigned: a, stat: got.Stat, cancelled: cancelled}
+		if u, _, ok := array.ParseUnit(name); ok && cancelled {
+			jobs[i].cancels = &u
+		} else if ok && u.Len() <= array.MaxUnit {
+			jobs[i].elements = newElementRange(u, array.ParseAssignment(got.Bytes).Owed, got.Stat.Version)
 		}
 	}
 	return jobs, nil
+}
+
+// readJobsOrMarkers is like readJobs, but also finds the tasks whose assignments a cancellation has renamed.
+func (w *Worker) readJobsOrMarkers(ctx context.Context, names []string) ([]*job, error) {
+	jobs, err := w.readJobs(ctx, names)
+	var missing []int
+	var renamed []string
+	for i, j := range jobs {
+		if _, isTask := task.ID(names[i]).Seq(); j == nil && isTask {
+			missing, renamed = append(missing, i), append(renamed, names[i]+task.CancelSuffix)
+		}
+	}
+	if len(missing) == 0 {
+		return jobs, err
+	}
+	markers, err := w.readJobs(ctx, renamed)
+	for k, j := range markers {
+		jobs[missing[k]] = j
+	}
+	return jobs, err
 }
 
 // listJobs returns all of the worker's assignments, oldest first.
@@ -112,18 +157,9 @@ func (w *Worker) listJobs(ctx context.Context) ([]*job, error) {
 	if err != nil {
 		return nil, expiredIfMissing(err)
 	}
-	jobs, err := w.readJobs(ctx, names)
+	jobs, err := w.readJobsOrMarkers(ctx, names)
 	if err != nil {
 		return nil, err
-	}
-	for i, j := range jobs {
-		if j == nil { // The assignment was reported or cancelled after the listing.
-			marker, err := w.readJobs(ctx, []string{names[i] + task.CancelSuffix})
-			if err != nil {
-				return nil, err
-			}
-			jobs[i] = marker[0]
-		}
 	}
 	jobs = slices.DeleteFunc(jobs, func(j *job) bool { return j == nil })
 	slices.SortFunc(jobs, func(a, b *job) int { return cmp.Or(cmp.Compare(a.fence, b.fence), task.CompareIDs(a.task, b.task)) })
@@ -131,48 +167,55 @@ func (w *Worker) listJobs(ctx context.Context) ([]*job, error) {
 }
 
 // findJobs loads the jobs with the given IDs. It returns nil in place of each stale or repeated job.
-func (w *Worker) findJobs(ctx context.Context, texts []string) (jobs []*job, err error) {
-	ids, names := make([]jobID, len(texts)), make([]string, len(texts))
+func (w *Worker) findJobs(ctx context.Context, texts []string) (_ []*job, err error) {
+	ids, index := make([]jobID, len(texts)), make(map[task.ID]int)
+	var names []string
 	for i, text := range texts {
 		if ids[i], err = parseJobID(text); err != nil {
 			return nil, err
 		}
-		names[i] = string(ids[i].task)
+		if _, listed := index[ids[i].task]; !listed {
+			index[ids[i].task], names = len(names), append(names, string(ids[i].task))
+		}
 	}
-	if jobs, err = w.readJobs(ctx, names); err != nil {
+	assignments, err := w.readJobsOrMarkers(ctx, names)
+	if err != nil {
 		return nil, err
 	}
-	found := make(map[task.ID]bool)
-	for i, j := range jobs {
-		if j == nil {
-			marker, err := w.readJobs(ctx, []string{names[i] + task.CancelSuffix})
-			if err != nil {
-				return nil, err
-			}
-			j = marker[0]
+	jobs, found := make([]*job, len(ids)), make(map[jobID]bool, len(ids))
+	for i, id := range ids {
+		j, key := assignments[index[id.task]], jobID{task: id.task, position: id.position}
+		if j == nil || !j.matches(id) || found[key] {
+			continue
 		}
-		if jobs[i] = nil; j != nil && j.matches(ids[i]) && !found[j.task] {
-			jobs[i], j.jobID, found[j.task] = j, ids[i], true
-			if err := w.load(ctx, j); err != nil {
-				return nil, err
-			}
+		if found[key] = true; j.elements == nil {
+			j.jobID = id
+		}
+		if err := w.load(ctx, j); err != nil {
+			return nil, err
+		}
+		if jobs[i] = j; j.elements != nil {
+			jobs[i] = j.element(id.position)
 		}
 	}
 	return jobs, nil
 }
 
-// matches reports whether the assignment is the one for which the ID was issued.
+// matches reports whether the ID was issued for this assignment, and has not been reported.
 func (j *job) matches(id jobID) bool {
-	if j.element != nil {
-		return j.jobID == id && !j.cancelled
+	if r := j.elements; r != nil {
+		return j.task == id.task && j.fence == id.fence && r.isOpen(id.position) && r.at(id.position).letter.Charged()+1 == id.attempt
 	}
-	return j.task == id.task && (j.cancelled || j.fence == id.fence) && (j.assigned.Attempt == 0 || j.assigned.Attempt == id.attempt)
+	return j.task == id.task && id.position == noElement && (j.cancelled || j.fence == id.fence) && (j.assigned.Attempt == 0 || j.assigned.Attempt == id.attempt)
 }
 
-// load reads a job's spec and secrets. A typical job needs no read.
+// load reads a job's spec and secrets, unless they are loaded. A typical job needs no read.
 func (w *Worker) load(ctx context.Context, j *job) error {
-	if j.assigned.Spec != "" {
-		j.spec, j.fault = attempts.ParseSpec([]byte(j.assigned.Spec), j.element != nil, capabilities)
+	if j.loaded {
+		return nil
+	}
+	if j.loaded = true; j.assigned.Spec != "" {
+		j.spec, j.fault = attempts.ParseSpec([]byte(j.assigned.Spec), j.elements != nil, capabilities)
 	}
 	if j.assigned.Spec == "" || j.spec.Expire > 0 {
 		data, stat, err := w.s.Get(ctx, task.Path(j.id()))
@@ -183,11 +226,11 @@ func (w *Worker) load(ctx context.Context, j *job) error {
 		if err != nil {
 			return err
 		}
-		if j.spec, j.fault = attempts.ParseSpec(data, j.element != nil, capabilities); j.spec.Expire > 0 {
+		if j.spec, j.fault = attempts.ParseSpec(data, j.elements != nil, capabilities); j.spec.Expire > 0 {
 			j.expires = j.spec.Expires(stat.Ctime)
 		}
 	}
-	if j.attempt == 0 { // The assignment was created by hand.
+	if j.attempt == 0 && j.elements == nil { // The assignment was created by hand.
 		names, _, err := w.s.Children(ctx, task.Path(j.task))
 		if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
 			return err

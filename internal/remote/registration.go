@@ -14,9 +14,11 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/keylimit"
 	"github.com/mwqueue/mw/internal/lease"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/retries/lookup"
 	"github.com/mwqueue/mw/internal/seal"
 	"github.com/mwqueue/mw/internal/secret"
 	"github.com/mwqueue/mw/submit"
@@ -24,7 +26,8 @@ import (
 )
 
 // capabilities lists what remote workers support. The master assigns them no task that requires more.
-var capabilities = []string{"requires", "queue", "retry", "once", "expire", "held", "held_with", "needs", "at", "hooks", "after", task.WordArray, task.WordDrain, secret.Capability, lease.Remote}
+var capabilities = []string{"requires", "queue", "retry", "once", "expire", "held", "held_with", "needs", "at", "hooks", "after", task.WordArray, task.WordDrain,
+	task.WordWorkflow, task.WordAfterRetries, blobstore.Capability, secret.Capability, lease.Remote}
 
 const (
 	maxSlots        = 10_000
@@ -35,11 +38,17 @@ const (
 // A Service serves remote workers. It is safe for concurrent use.
 type Service struct {
 	sessions *coordinator.Client
+	blobs    *blobstore.Client
+	servers  []string
 	sealKey  seal.KeyCache
+	retries  lookup.Finder
 }
 
-// NewService returns a service. With access files, the sessions need the master role.
-func NewService(sessions *coordinator.Client) *Service { return &Service{sessions: sessions} }
+// NewService returns a service. With access files, the sessions need the master role. The servers are
+// the addresses of ZooKeeper.
+func NewService(sessions *coordinator.Client, blobs *blobstore.Client, servers []string) *Service {
+	return &Service{sessions: sessions, blobs: blobs, servers: servers}
+}
 
 func invalidf(format string, args ...any) error {
 	return ops.InvalidError(fmt.Sprintf(format, args...))
@@ -118,6 +127,7 @@ type Worker struct {
 	renewed      time.Time // the last heartbeat, in server time
 	registration task.Registration
 	tasks        coordinator.Stat // of /tasks
+	storeAccepts bool             // the blob store exists and is within its budget
 }
 
 // Open checks that an instance is registered and belongs to the token.
@@ -139,7 +149,7 @@ func (v *Service) Open(ctx context.Context, token, instance string) (*Worker, er
 	if err := cmp.Or(got[0].Err, got[1].Err, got[2].Err); err != nil {
 		return nil, expiredIfMissing(err)
 	}
-	w := &Worker{v, s, instance, lease.Parse(got[0].Bytes), got[0].Stat.Mtime, task.ParseRegistration(got[1].Bytes), got[2].Stat}
+	w := &Worker{v, s, instance, lease.Parse(got[0].Bytes), got[0].Stat.Mtime, task.ParseRegistration(got[1].Bytes), got[2].Stat, false}
 	if w.lease.Token != token {
 		return nil, fmt.Errorf("%w: another token registered the worker %s", api.ErrForbidden, instance)
 	}
@@ -213,11 +223,11 @@ func (w *Worker) Leave(ctx context.Context) error {
 			return err
 		}
 		ops := []coordinator.Op{remove(lease.Path(w.instance)), remove(task.WorkerPath(w.instance))}
-		unstarted := slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return j.assigned.Started != 0 })
+		unstarted := slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return j.started() != nil })
 		if len(unstarted) == len(jobs) {
 			ops = append(ops, remove(task.AssignmentsPath(w.instance)))
 		}
-		if _, err := w.commit(ctx, handBack(unstarted)); err != nil {
+		if err := w.handBackUndelivered(ctx, unstarted); err != nil {
 			return err
 		}
 		if _, err := w.s.Commit(ctx, ops...); !errors.Is(err, coordinator.ErrNotEmpty) {

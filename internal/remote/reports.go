@@ -13,27 +13,28 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/guard"
 )
 
 const (
-	exitCannotRun    = 126
-	maxArrayChildren = 1000 // an array with this many children gets no more failure records
-	maxErrorText     = 2 << 10
-	maxSkipNumbers   = 64 // sequence numbers that are skipped to create one hook
+	exitCannotRun  = 126
+	maxErrorText   = 2 << 10
+	maxSkipNumbers = 64 // sequence numbers that are skipped to create one hook
 )
 
 var outcomes = []string{"done", "failed", "snoozed", "timed_out", "expired", "cancelled", "interrupted", "returned"}
 
-// A report holds the writes that complete one assignment.
+// A report holds the writes that complete one job.
 type report struct {
 	*job
 	record *task.Attempt // nil if the job has not started
 	status task.Status   // empty if the task runs again
 
+	uploads []upload
+
+	uploaded     bool // the blob store has the element's record
 	storeFailure bool // the record of a failed element gets a znode
-	hasStatus    bool // the task's status exists already
+	hasStatus    bool // the task's status exists already, or the task was deleted
 	skip         int  // the sequence numbers to skip before the hook
 }
 
@@ -69,30 +70,47 @@ func (w *Worker) Report(ctx context.Context, in []api.JobReport) (out api.Report
 		}
 		r := &report{job: j}
 		if in[i].Outcome != "returned" {
-			if r, err = w.conclude(ctx, j, j.newRecord(in[i]), time.Duration(in[i].Took)); err != nil {
+			record, uploads, err := w.newRecord(ctx, j, in[i])
+			if err == nil {
+				r, err = w.conclude(ctx, j, record, time.Duration(in[i].Took))
+			}
+			if err != nil {
 				return out, err
 			}
+			r.uploads = uploads
 		}
 		reports = append(reports, r)
 	}
-	stale, err := w.commit(ctx, reports)
+	stale, err := w.commit(ctx, stopAtFailure(reports))
 	out.Stale = append(out.Stale, stale...)
 	return out, err
 }
 
-// newRecord converts a worker's report to an attempt record.
-func (j *job) newRecord(in api.JobReport) task.Attempt {
+// stopAtFailure hands back the rest of a range after a failure, if the array has a failure limit. The
+// master decides whether more elements may start.
+func stopAtFailure(reports []*report) []*report {
+	var stopped []*job
+	for _, r := range reports {
+		if a := r.spec.Array; r.elements != nil {
+			r.elements.at(r.position).held = true
+			if a != nil && a.MaxFails > 0 && r.status.IsFailure() && !slices.ContainsFunc(stopped, func(j *job) bool { return j.elements == r.elements }) {
+				stopped = append(stopped, r.job)
+			}
+		}
+	}
+	for _, j := range stopped {
+		reports = append(reports, handBack(j.undelivered())...)
+	}
+	return reports
+}
+
+// newRecord converts a worker's report to an attempt record, and the blobs that the record refers to.
+func (w *Worker) newRecord(ctx context.Context, j *job, in api.JobReport) (task.Attempt, []upload, error) {
 	mask := j.newMask()
 	r := task.Attempt{Outcome: task.Outcome(in.Outcome), Result: mask.Bytes(in.Result), Error: mask.Excerpt(in.Error)}
 	switch {
 	case j.fault != nil: // A secret was removed while the job ran, so the report cannot be masked.
-		return task.Attempt{Outcome: task.OutcomeFailed, Exit: exitCannotRun, Error: "the job's report was discarded: " + j.fault.Error()}
-	case len(r.Result) > task.MaxResult:
-		r.Error = fmt.Sprintf("the result is %d bytes, over the limit of %d; store the data elsewhere and return its location", len(r.Result), task.MaxResult)
-		r.Outcome, r.Exit, r.Result = task.OutcomeFailed, 1, nil
-	case j.element != nil && len(r.Result) > array.MaxResult:
-		r.Error = fmt.Sprintf("the result is over the limit of %d bytes for an array element on a remote worker; store the data elsewhere and return its location", array.MaxResult)
-		r.Outcome, r.Exit, r.Result = task.OutcomeFailed, 1, nil
+		return task.Attempt{Outcome: task.OutcomeFailed, Exit: exitCannotRun, Error: "the job's report was discarded: " + j.fault.Error()}, nil, nil
 	case in.Outcome == "snoozed":
 		delay := max(time.Duration(in.RetryAfter), time.Millisecond)
 		r.Outcome, r.Exit, r.Again, r.Error = task.OutcomeFailed, task.ExitAgain, task.Duration(delay), fmt.Sprintf("snoozed for %v", delay)
@@ -101,17 +119,16 @@ func (j *job) newRecord(in api.JobReport) task.Attempt {
 	}
 	stdout, stderr := mask.Bytes(in.Stdout), mask.Bytes(in.Stderr)
 	r.StdoutBytes, r.StderrBytes = int64(len(stdout)), int64(len(stderr))
-	if r.Stdout, r.Stderr = guard.Tails(stdout, stderr); len(r.Stdout)+len(r.Stderr) < len(stdout)+len(stderr) {
-		r.Warning = "only the end of the output was stored, because the task ran on a remote worker"
-	}
-	return r
+	r.Stdout, r.Stderr = guard.Tails(stdout, stderr)
+	uploads, err := w.attachBlobs(ctx, j, &r, stdout, stderr)
+	return r, uploads, err
 }
 
 // conclude completes an attempt record, and applies the task's retry policy.
 func (w *Worker) conclude(ctx context.Context, j *job, record task.Attempt, took time.Duration) (*report, error) {
 	charged := 0
-	if j.element != nil {
-		charged = j.element.letter.Charged()
+	if j.elements != nil {
+		charged = j.attempt - 1
 	} else if j.spec.Retries > 0 && j.attempt > 1 {
 		data, _, err := w.s.Get(ctx, task.AttemptPath(j.task, j.attempt-1))
 		if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
@@ -122,21 +139,12 @@ func (w *Worker) conclude(ctx context.Context, j *job, record task.Attempt, took
 	record.Worker, record.Deaths, record.Ended = w.instance, j.assigned.Lost, time.Now().UTC()
 	record.Started, record.Error = record.Ended.Add(-took), record.Error[:min(len(record.Error), maxErrorText)]
 	record, status := j.spec.Conclude(record, max(j.attempt-j.assigned.Declined, charged+1), charged, rand.Float64())
-	r := &report{job: j, record: &record, status: status}
-	if j.element != nil && status.IsFailure() {
-		stat, _, err := w.s.Exists(ctx, task.Path(j.id()))
-		r.storeFailure = stat.NumChildren < maxArrayChildren
-		return r, err
-	}
-	return r, nil
+	return &report{job: j, record: &record, status: status}, nil
 }
 
 // ops returns a report's operations. The first deletes the assignment, which fences the others.
 func (w *Worker) ops(r *report) []coordinator.Op {
 	ops := []coordinator.Op{coordinator.DeleteOp(w.path(r.job), coordinator.AnyVersion)}
-	if r.element != nil {
-		return append(ops, w.elementOps(r)...)
-	}
 	status, number, record := r.status, 0, task.Attempt{}
 	if r.record != nil {
 		number, record = r.attempt, *r.record
@@ -161,7 +169,14 @@ func (w *Worker) ops(r *report) []coordinator.Op {
 // commit writes reports, and returns the IDs of those that are stale. After an unknown outcome, it
 // fails, and the worker repeats its request.
 func (w *Worker) commit(ctx context.Context, todo []*report) (stale []string, err error) {
-	for len(todo) > 0 {
+	if err := w.upload(ctx, todo); err != nil {
+		return nil, err
+	}
+	isElement := func(r *report) bool { return r.elements != nil }
+	if stale, err = w.commitElements(ctx, slices.DeleteFunc(slices.Clone(todo), func(r *report) bool { return !isElement(r) })); err != nil {
+		return stale, err
+	}
+	for todo = slices.DeleteFunc(todo, isElement); len(todo) > 0; {
 		var ops []coordinator.Op
 		var owners []int // the index of each operation's report
 		size := 0
@@ -198,10 +213,6 @@ func (w *Worker) commit(ctx context.Context, todo []*report) (stale []string, er
 func (w *Worker) amend(ctx context.Context, r *report, path string, cause error) (retry bool, err error) {
 	missing, exists := errors.Is(cause, coordinator.ErrNoNode), errors.Is(cause, coordinator.ErrNodeExists)
 	switch {
-	case missing && r.element != nil && path == w.path(r.job):
-		return false, nil
-	case exists && r.storeFailure:
-		r.storeFailure = false
 	case missing && path == w.path(r.job):
 		retry, r.cancelled = !r.cancelled, true // A cancellation renames the assignment.
 		return retry, nil

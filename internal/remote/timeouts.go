@@ -19,7 +19,7 @@ func (w *Worker) enforceTimeouts(ctx context.Context, now time.Time) error {
 		return err
 	}
 	for _, j := range jobs {
-		if j.assigned.Started == 0 {
+		if j = j.started(); j == nil {
 			continue
 		}
 		if err := w.load(ctx, j); err != nil {

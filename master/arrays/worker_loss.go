@@ -15,9 +15,10 @@ const suspectTime = 100 * time.Millisecond
 
 // A death is the recovery state of a dead worker's range.
 type death struct {
-	left      array.Range // the elements that the worker did not report
-	suspected int         // how many of the first unreported elements may have killed the worker
-	since     int         // the argument for [Array.IsSaved]; no element is requeued until the loss is saved
+	left      array.Range   // from the first to the last element that the worker did not report
+	owed      []array.Range // the parts of left that the worker did not report
+	suspected int           // how many of the first unreported elements may have killed the worker
+	since     int           // the argument for [Array.IsSaved]; no element is requeued until the loss is saved
 }
 
 // A Loss describes a range whose worker has died.
@@ -38,7 +39,7 @@ func (a *Array) Died(l Loss) {
 	}
 	a.isFresh = false
 	unit := array.Unit{Range: l.Unit}
-	d := &death{left: l.Owed.Left(unit), since: a.Saves()}
+	d := &death{left: l.Owed.Left(unit), owed: l.Owed.Unreported(unit), since: a.Saves()}
 	a.dead[l.Unit] = d
 	hasBegun := l.Owed.Begun > d.left.First
 	switch {
@@ -76,12 +77,13 @@ func (a *Array) Returned(unit array.Range) {
 	}
 	delete(a.dead, unit)
 	a.unreported.reported(d.left)
-	if d.suspected > 0 {
-		last := d.left.First + d.suspected - 1
-		a.suspect(array.Range{First: d.left.First, Last: last})
-		d.left.First = last + 1
+	for _, r := range d.owed {
+		if n := min(d.suspected, r.Len()); n > 0 {
+			a.suspect(array.Range{First: r.First, Last: r.First + n - 1})
+			r.First, d.suspected = r.First+n, d.suspected-n
+		}
+		a.release(r)
 	}
-	a.release(d.left)
 }
 
 // Forget discards the recovery state from [Array.Died]. Call it if the worker turns out to have

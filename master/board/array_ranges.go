@@ -14,6 +14,10 @@ import (
 // A range of array elements is a [Unit] of its own, but it has a [record] only while it is assigned
 // or being assigned. The outcomes of its elements arrive separately, in the workers' reports.
 
+// maxRemoteRange limits the elements in a remote worker's range, because every request of that worker
+// reads and expands its ranges.
+const maxRemoteRange = 1000
+
 // prepareArray reports whether a range of a waiting array can be assigned. If the element states are not
 // loaded, it queues their read.
 func (p *planner) prepareArray(u Unit, r *record) bool {
@@ -36,9 +40,10 @@ func (p *planner) assignElements(u Unit, r *record, i int) {
 		return
 	}
 	most := c.maxStarts()
-	// A remote worker runs one element per assignment.
-	if p.capacities[i].isTrial(c) || slices.Contains(p.capacities[i].reg.Knows, lease.Remote) {
+	if p.capacities[i].isTrial(c) {
 		most = min(most, 1)
+	} else if slices.Contains(p.capacities[i].reg.Knows, lease.Remote) {
+		most = min(most, maxRemoteRange)
 	}
 	next, ok := a.Next(most, p.slotsFor(c, a.maxRanges))
 	if !ok {

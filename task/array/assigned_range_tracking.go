@@ -37,6 +37,10 @@ type Owed struct {
 	Next int `json:"next,omitempty"` // elements before this position have been reported
 	End  int `json:"end,omitempty"`  // elements from this position on have been returned to the master
 
+	// Reported lists the first and last position of each reported range between Next and End, in
+	// order. Only remote workers report elements out of order.
+	Reported [][2]int `json:"reported,omitempty"`
+
 	// Begun is an upper bound on the started elements: no element at or after this position has
 	// started. The worker writes it before starting elements in two cases: if the elements run at
 	// most once, or if [task.Assignment].Lost shows that they may have crashed workers.
@@ -51,6 +55,21 @@ func (o Owed) Left(u Unit) Range {
 		left.Last = min(u.Last, o.End-1)
 	}
 	return left
+}
+
+// Unreported returns the parts of [Owed.Left] that are not in Reported.
+func (o Owed) Unreported(u Unit) (all []Range) {
+	left := o.Left(u)
+	for _, r := range o.Reported {
+		if before := (Range{left.First, min(r[0]-1, left.Last)}); before.Len() > 0 {
+			all = append(all, before)
+		}
+		left.First = max(left.First, r[0], min(r[1], left.Last)+1)
+	}
+	if left.Len() > 0 {
+		all = append(all, left)
+	}
+	return all
 }
 
 // Died returns the new states of the elements that a dead worker had not reported. Normally, they

@@ -68,10 +68,13 @@ func background(t testing.TB, run func(context.Context) error) (stop func()) {
 	return stop
 }
 
-func newFixture(t testing.TB) *fixture {
+func newFixture(t testing.TB) *fixture { return newFixtureWithStore(t, t.TempDir()) }
+
+// newFixtureWithStore is like newFixture. If the store's directory is "", the cluster has no blob store.
+func newFixtureWithStore(t testing.TB, store string) *fixture {
 	f := &fixture{t: t, tokens: make(map[string]string)}
 	f.queue = must(local.Open(local.Config{
-		Dir: t.TempDir(), Store: t.TempDir(), Slots: 8, SessionTimeout: time.Minute, Guard: []string{must(os.Executable()), "guard"},
+		Dir: t.TempDir(), Store: store, Slots: 8, SessionTimeout: time.Minute, Guard: []string{must(os.Executable()), "guard"},
 		Handlers: map[string]worker.Handler{
 			"echo": func(_ context.Context, t worker.Task) ([]byte, error) { return nil, t.SetResult(t.Payload) },
 			"fail": func(_ context.Context, t worker.Task) ([]byte, error) { return nil, fmt.Errorf("%s", t.Payload) },

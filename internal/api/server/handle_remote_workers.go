@@ -9,7 +9,7 @@ import (
 )
 
 func (s *Server) routeRemoteWorkers() {
-	workers := remote.NewService(s.sessions)
+	workers := remote.NewService(s.sessions, s.queue.Client.Blobs(), s.cfg.Coordinator.Servers)
 	handle(s, api.RegisterWorker, func(c *call, ctx context.Context, in api.Body[api.WorkerRequest]) (api.WorkerLease, error) {
 		return workers.Register(ctx, c.tokenID(), in.Body)
 	})

@@ -16,7 +16,7 @@ func TestLongRemoteArrays(t *testing.T) {
 	w, c := f.register(`{"name":"r","handlers":["remote"],"ttl":"1h"}`), f.client("alice")
 	id := f.submit("alice", `{"handler":"remote","values":["ok","flaky","bad","big"],"retries":1,"backoff":"1ms..1ms"}`)
 	f.submit("alice", `{"handler":"remote","after-any":"`+id.Short()+`"}`)
-	for range 7 {
+	for range 6 {
 		switch j := w.next(); {
 		case string(j.Payload) == `"big"`:
 			w.report(j, `"outcome":"done","result":"`+strings.Repeat("x", 2000)+`"`)
@@ -27,11 +27,11 @@ func TestLongRemoteArrays(t *testing.T) {
 		}
 	}
 	j := w.next()
-	if got := string(must(json.Marshal(j.After))); !strings.Contains(got, `[{"index":1,"result":"ok"},{"index":2,"result":"flaky"}]`) {
+	if got := string(must(json.Marshal(j.After))); !strings.Contains(got, `[{"index":1,"result":"ok"},{"index":2,"result":"flaky"},{"index":4,"result":"xxx`) {
 		t.Errorf("the dependent received %s", got)
 	}
 	w.report(j, `"outcome":"done"`)
-	if got := string(must(json.Marshal(must(c.ElementFailures(t.Context(), id))))); !strings.Contains(got, "no such row") || !strings.Contains(got, "over the limit") {
+	if got := string(must(json.Marshal(must(c.ElementFailures(t.Context(), id))))); !strings.Contains(got, "no such row") {
 		t.Errorf("the failures are %s", got)
 	}
 	rows := ""
@@ -39,7 +39,7 @@ func TestLongRemoteArrays(t *testing.T) {
 		rows += r.State + ":" + string(r.Result) + " "
 		return nil
 	}))
-	if rows != "done:ok done:flaky failed: failed: " {
+	if rows != "done:ok done:flaky failed: done:"+strings.Repeat("x", 2000)+" " {
 		t.Errorf("the results are %s", rows)
 	}
 
@@ -85,6 +85,7 @@ func TestLongRemoteProgressTimeoutAndDependency(t *testing.T) {
 	f.expect(200, "", "worker", w.route("heartbeat"), `{"progress":[{"id":"`+j.ID+`","part":0.5,"text":"page 3"}]}`)
 	f.expect(200, "page 3", "alice", "GET /v1/tasks/"+j.Task.Short(), "")
 	f.expect(200, "page 3", "alice", "GET /v1/tasks", "")
+	f.expect(200, "page 3", "alice", "GET /v1/tasks/"+j.Task.Short()+"/progress", "")
 	w.report(j, `"outcome":"done"`)
 
 	f.submit("alice", `{"handler":"remote","timeout":"10ms","grace":"10ms"}`)

@@ -86,8 +86,8 @@ func TestRemoteWorker(t *testing.T) {
 		{`,"timeout":"1m"`, []string{`"outcome":"timed_out"`}, "timed_out", ""},
 		{`,"at-most-once":true`, []string{`"outcome":"interrupted"`}, "lost", ""},
 		{`,"secret":{"KEY":"KEY"}`, []string{`"outcome":"done","result":"is hunter22"`}, "done", "is ***"},
-		{``, []string{`"outcome":"done","result":"` + strings.Repeat("x", 70_000) + `"`}, "failed", "over the limit"},
-		{``, []string{`"outcome":"done","stdout":"` + strings.Repeat("x", 70_000) + `"`}, "done", "only the end"},
+		{``, []string{`"outcome":"done","result":"` + strings.Repeat("x", 70_000) + `"`}, "done", `"result_bytes":70000`},
+		{``, []string{`"outcome":"done","stdout":"` + strings.Repeat("x", 70_000) + `"`}, "done", `"stdout_bytes":70000`},
 	} {
 		f.submit("alice", `{"handler":"remote"`+c.task+`}`)
 		var j api.Job

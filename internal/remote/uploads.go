@@ -1,0 +1,168 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/blob"
+	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// A report is recorded only after its data is in the blob store. While the store is unavailable, the
+// request fails, and the worker repeats it.
+
+const (
+	// The history keeps output and results up to these sizes, so they need no upload.
+	historyOutput, historyResult = 512, 1 << 10
+
+	// storePatience is how long one request waits for an unavailable store.
+	storePatience = 3 * time.Second
+)
+
+// An upload is a blob that a record refers to.
+type upload struct {
+	key  string
+	data []byte
+}
+
+// admit returns nil if the store accepts the bytes. The first result is a permanent reason why it does not.
+func (w *Worker) admit(ctx context.Context, size int) (refusal, err error) {
+	if w.storeAccepts && size < 64<<10 { // One check per request is enough for small records.
+		return nil, nil
+	}
+	settings, err := w.blobs.Settings(ctx)
+	if err == nil && settings.URL == "" {
+		return blobstore.ErrNoStore, nil
+	}
+	if err == nil {
+		err = w.blobs.Admit(ctx, int64(size))
+	}
+	if errors.Is(err, blobstore.ErrNoStore) || errors.Is(err, blobstore.ErrOverBudget) {
+		return err, nil
+	}
+	w.storeAccepts = err == nil
+	return nil, unavailable(err)
+}
+
+func unavailable(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w (blob store: %v)", api.ErrNotReady, err)
+}
+
+// attachBlobs adds references to the data that a record will not keep, and returns the blobs to upload. If
+// the store refuses them, a result that is too large fails the attempt.
+func (w *Worker) attachBlobs(ctx context.Context, j *job, r *task.Attempt, stdout, stderr []byte) (uploads []upload, err error) {
+	stdoutKept, stderrKept, resultKept, limit := historyOutput, historyOutput, historyResult, task.MaxResult
+	if j.elements != nil { // The whole record of an element is in the store.
+		stdoutKept, stderrKept, resultKept, limit = len(r.Stdout), len(r.Stderr), task.MaxResult, array.MaxResult
+	}
+	if len(stdout) <= stdoutKept && len(stderr) <= stderrKept && len(r.Result) <= min(resultKept, limit) {
+		return nil, nil
+	}
+	fail := func(why string) {
+		r.Error = strings.TrimPrefix(fmt.Sprintf("%s; the result is %d bytes, over the limit of %d%s", r.Error, len(r.Result), limit, why), "; ")
+		if r.Result = nil; r.Outcome == task.OutcomeDone {
+			r.Outcome, r.Exit = task.OutcomeFailed, 1
+		}
+	}
+	refusal, err := w.admit(ctx, len(stdout)+len(stderr)+len(r.Result))
+	switch {
+	case err != nil:
+		return nil, err
+	case refusal != nil:
+		if len(r.Result) > limit {
+			fail(fmt.Sprintf("; a larger result needs the blob store: %v", refusal))
+		}
+		if len(r.Stdout)+len(r.Stderr) < len(stdout)+len(stderr) {
+			r.Warning = fmt.Sprintf("only the end of the output was stored: %v", refusal)
+		}
+		return nil, nil
+	case len(r.Result) > blobstore.MaxValue:
+		limit = blobstore.MaxValue
+		fail("; store the data elsewhere and return its location")
+	}
+	add := func(data []byte, kept int) string {
+		if len(data) <= kept {
+			return ""
+		}
+		ref := blob.Sum(data)
+		r.Artifacts.Namespace = w.namespace(j)
+		uploads = append(uploads, upload{blobstore.ArtifactKey(r.Artifacts, ref), data})
+		return string(ref)
+	}
+	r.Artifacts.Stdout, r.Artifacts.Stderr, r.Artifacts.Result = add(stdout, stdoutKept), add(stderr, stderrKept), add(r.Result, resultKept)
+	if len(r.Result) > task.MaxResult {
+		r.Result, r.ResultBytes = nil, len(r.Result)
+	}
+	return uploads, nil
+}
+
+func (w *Worker) namespace(j *job) string {
+	return blobstore.TaskNamespace(blobstore.TreeID(w.tasks), j.id())
+}
+
+// upload stores the blobs of reports, and then the records of their array elements.
+func (w *Worker) upload(ctx context.Context, reports []*report) error {
+	g, uploading := errgroup.WithContext(ctx)
+	g.SetLimit(blobstore.Concurrency)
+	arrays := make(map[task.ID][]*report)
+	for _, r := range reports {
+		for _, u := range r.uploads {
+			g.Go(func() error { return w.blobs.Store(storePatience).Put(uploading, u.key, blob.Bytes(u.data)) })
+		}
+		if r.elements != nil && r.record != nil {
+			arrays[r.id()] = append(arrays[r.id()], r)
+		}
+	}
+	if err := g.Wait(); err != nil {
+		return unavailable(err)
+	}
+	for _, elements := range arrays {
+		if err := w.uploadElements(ctx, elements); err != nil {
+			return err
+		}
+	}
+	return w.planFailureRecords(ctx, reports)
+}
+
+// uploadElements stores the records of one array's elements as a segment.
+func (w *Worker) uploadElements(ctx context.Context, reports []*report) error {
+	segment := blobstore.Segment{Worker: w.instance}
+	for _, r := range reports {
+		a := *r.record
+		if r.status == task.StatusDone && a.StdoutBytes+a.StderrBytes == 0 && len(a.Result)+a.ResultBytes+len(a.Error) == 0 {
+			segment.Silent = append(segment.Silent, [4]int64{int64(r.position), int64(r.attempt), a.Started.UnixMicro(), a.Ended.Sub(a.Started).Microseconds()})
+			continue
+		}
+		a.Worker, a.Artifacts.Namespace = "", "" // Readers restore these fields.
+		segment.Elements = append(segment.Elements, blobstore.Element{Position: r.position, Number: r.attempt, Attempt: a})
+	}
+	refusal, err := w.admit(ctx, 1) // It succeeds if attachBlobs has accepted a result that only the segment holds.
+	if refusal != nil {
+		return nil
+	}
+	patience := storePatience
+	if len(segment.Elements) == 0 {
+		patience = 0
+	}
+	if err == nil {
+		err = unavailable(blobstore.PutSegment(ctx, w.blobs.Store(patience), w.namespace(reports[0].job), segment))
+	}
+	if len(segment.Elements) == 0 { // The records hold only times, so an unavailable store does not delay the array.
+		return nil
+	}
+	for _, r := range reports {
+		r.uploaded = true
+	}
+	return err
+}
