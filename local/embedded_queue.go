@@ -46,6 +46,9 @@ type Config struct {
 	// Store is passed to each master as master.Config.DefaultStore.
 	Store string
 
+	// ContainerRuntime is passed to each worker; see worker.Config.
+	ContainerRuntime string
+
 	// RetainTasks is passed to each master; see master.Config.
 	RetainTasks int
 
@@ -125,14 +128,15 @@ func (q *Queue) openRoles() error {
 		name := fmt.Sprintf("w%d", i+1)
 		log := q.cfg.Log.With().Str("role", "worker").Str("member", name).Logger()
 		w, err := worker.New(worker.Config{
-			Coordinator: q.coordinator(log),
-			Name:        name,
-			Slots:       q.cfg.Slots,
-			Dir:         filepath.Join(q.cfg.Dir, name),
-			Handlers:    q.cfg.Handlers,
-			Guard:       q.cfg.Guard,
-			HookEnv:     []string{"MW_SERVERS=" + q.server.Addr().String(), "MW_ACCESS=none"},
-			Log:         log,
+			Coordinator:      q.coordinator(log),
+			Name:             name,
+			Slots:            q.cfg.Slots,
+			Dir:              filepath.Join(q.cfg.Dir, name),
+			Handlers:         q.cfg.Handlers,
+			Guard:            q.cfg.Guard,
+			ContainerRuntime: q.cfg.ContainerRuntime,
+			HookEnv:          []string{"MW_SERVERS=" + q.server.Addr().String(), "MW_ACCESS=none"},
+			Log:              log,
 		})
 		if err != nil {
 			return err

@@ -354,6 +354,7 @@ func (o *Outlook) freeCapacity(w Worker) task.Amounts {
 	for name := range w.Offers {
 		left[name] = u.Left[name]
 	}
+	left[task.MilliGPUs] = u.Left[task.MilliGPUs]
 	left[task.CPUs] = int64(u.FreeSlots(&w.Registration))
 	if o.isolatedTask(w) != "" {
 		left[task.CPUs] = 0
@@ -413,6 +414,10 @@ func intersect(needs, others task.Amounts) task.Amounts {
 // that hold the resource.
 func (o *Outlook) resourceText(workers []Worker, name string, n int64) string {
 	var all, free int64
+	what := amountText(name, n)
+	if name == task.MilliGPUs {
+		name, n = task.GPUs, 1
+	}
 	for _, w := range workers {
 		have := w.Offers[name]
 		if name == task.CPUs {
@@ -420,11 +425,12 @@ func (o *Outlook) resourceText(workers []Worker, name string, n int64) string {
 		}
 		all, free = all+have, free+max(0, o.freeCapacity(w)[name])
 	}
-	what := amountText(name, n)
 	if free >= n {
 		what += " on one worker"
 	}
-	by := o.matchingTasks(workers, func(t Task) bool { return name == task.CPUs || t.Spec.Needs[name] > 0 })
+	by := o.matchingTasks(workers, func(t Task) bool {
+		return name == task.CPUs || t.Spec.Needs[name] > 0 || name == task.GPUs && t.Spec.Needs[task.MilliGPUs] > 0
+	})
 	return inUseText(what, name, all-free, all, by)
 }
 
@@ -449,7 +455,7 @@ func amountText(name string, n int64) string {
 		return "a slot"
 	case name == task.CPUs:
 		return fmt.Sprintf("%d slots", n)
-	case n == 1:
+	case n == 1 && name != task.MilliGPUs:
 		return name
 	}
 	return task.Amounts{name: n}.String()

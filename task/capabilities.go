@@ -19,7 +19,7 @@ import (
 // If a new spec field must not be ignored by older versions, it needs a new capability.
 func Words() []string {
 	return []string{"requires", wordStdin, wordQueue, wordAfter, wordRetry, wordOnce, wordExpire, wordHeld, wordNeeds, wordAt, wordHooks, wordHeldWith, WordDrain, WordSchedule, WordArray, bulk.Capability, backlog.Capability,
-		wordInputs, wordShell, secret.Capability, WordAfterRetries, cronsyntax.Capability, owners.Capability, lease.Capability, WordWorkflow, wordMaxMemory,
+		wordImage, wordGPUShares, wordInputs, wordShell, secret.Capability, WordAfterRetries, cronsyntax.Capability, owners.Capability, lease.Capability, WordWorkflow, wordMaxMemory,
 		ControlEdit, wordDebounce, keylimit.Capability}
 }
 
@@ -70,6 +70,8 @@ func (s Spec) WithRequires() Spec {
 		{keylimit.Capability, keylimit.Find(s.Needs) != ""},
 		{wordOnce, s.AtMostOnce},
 		{wordShell, s.needsOtherShell()},
+		{wordImage, s.usesImage()},
+		{wordGPUShares, s.Needs[MilliGPUs] > 0},
 		{wordExpire, s.Expire > 0},
 		{wordHeld, s.Held || s.Control == ControlHold || s.Control == ControlRelease},
 		{wordNeeds, len(s.On)+len(s.Needs) > 0},

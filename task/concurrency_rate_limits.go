@@ -52,7 +52,9 @@ func CheckLimit(name string) error {
 }
 
 // isWorkerResource reports whether name is one of the built-in per-worker resources.
-func isWorkerResource(name string) bool { return slices.Contains([]string{CPUs, Memory, GPUs}, name) }
+func isWorkerResource(name string) bool {
+	return slices.Contains([]string{CPUs, Memory, GPUs, MilliGPUs}, name)
+}
 
 // ReadLimit parses a concurrency limit such as "3", or a rate limit such as "10/s", "100/m", "5/h",
 // "1/d" or "10/30s".

@@ -79,6 +79,10 @@ func (e Edit) Settings(s Spec) Spec {
 	s.Queue = cmp.Or(e.Queue, s.Queue)
 	if len(e.Needs)+len(e.Without) > 0 {
 		s.Needs = merged(s.Needs, e.Needs, e.Without)
+		_, whole := e.Needs[GPUs]
+		if _, share := e.Needs[MilliGPUs]; whole || share { // Each form of a GPU request replaces the other.
+			s.Needs[GPUs], s.Needs[MilliGPUs] = e.Needs[GPUs], e.Needs[MilliGPUs]
+		}
 		maps.DeleteFunc(s.Needs, func(_ string, n int64) bool { return n == 0 })
 		if mem := s.Needs[Memory]; mem == 0 || mem > s.MaxMemory {
 			s.MaxMemory = 0

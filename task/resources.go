@@ -55,11 +55,11 @@ func checkResource(name string) error {
 // [CPUs].
 func (a Amounts) Covers(needs Amounts) bool {
 	for name, n := range needs {
-		if name != CPUs && n > a[name] {
+		if name != CPUs && name != MilliGPUs && n > a[name] {
 			return false
 		}
 	}
-	return true
+	return a.coversShare(needs)
 }
 
 // Less subtracts the given quantities from the receiver and returns the result. It does not modify
@@ -70,10 +70,11 @@ func (a Amounts) Less(needs Amounts) Amounts {
 	}
 	left := maps.Clone(a)
 	for name, n := range needs {
-		if _, ok := left[name]; ok {
+		if _, ok := left[name]; ok && name != MilliGPUs {
 			left[name] -= max(0, n)
 		}
 	}
+	left.takeShare(needs[MilliGPUs])
 	return left
 }
 
@@ -84,6 +85,8 @@ func (a Amounts) String() string {
 		text := strconv.FormatInt(a[name], 10)
 		if name == Memory {
 			text = SizeText(a[name])
+		} else if name == MilliGPUs {
+			name, text = GPUs, strconv.FormatFloat(float64(a[name])/wholeGPU, 'f', -1, 64)
 		}
 		list = append(list, name+"="+text)
 	}
@@ -109,18 +112,22 @@ type Demand struct {
 	Handler string            `json:"handler,omitempty"` // required handler; if empty, the worker must run commands
 	On      map[string]string `json:"on,omitempty"`      // required labels
 	Needs   Amounts           `json:"needs,omitempty"`   // resources that the task holds while it runs
+	Image   string            `json:"image,omitempty"`   // format of the container image, if any: "oci" or "sif"
 }
 
 // Demand returns the task's requirements for a worker. They do not include the queue or
 // [Spec.Requires], which the worker must also satisfy.
-func (s Spec) Demand() Demand { return Demand{Handler: s.Handler, On: s.On, Needs: s.Needs} }
+func (s Spec) Demand() Demand {
+	return Demand{Handler: s.Handler, Image: imageFormat(s.Image), On: s.On, Needs: s.Needs}
+}
 
 // Key returns a canonical encoding of d for use as a map key. It is empty for the zero Demand.
 func (d Demand) Key() string {
-	if d.Handler == "" && len(d.On)+len(d.Needs) == 0 {
+	if d.Handler == "" && d.Image == "" && len(d.On)+len(d.Needs) == 0 {
 		return ""
 	}
 	key := strconv.AppendQuote(make([]byte, 0, 64), d.Handler)
+	key = append(key, d.Image...)
 	for _, label := range sortedNames(d.On) {
 		key = strconv.AppendQuote(append(key, ' '), label)
 		key = strconv.AppendQuote(append(key, '='), d.On[label])
@@ -149,7 +156,7 @@ func sortedNames[V any](m map[string]V) []string {
 // MetBy reports whether the worker satisfies the requirements, ignoring its current load.
 func (d Demand) MetBy(r *Registration) bool {
 	switch {
-	case d.Handler == "" && r.Commands != nil && !*r.Commands,
+	case d.Handler == "" && r.Commands != nil && !*r.Commands, !r.runsImages(d.Image),
 		d.Handler != "" && r.Handlers != nil && !slices.Contains(r.Handlers, d.Handler):
 		return false
 	}
@@ -176,6 +183,12 @@ func (d Demand) Missing(workers []Registration) string {
 			return "no worker runs commands"
 		}
 		return fmt.Sprintf("no worker has the handler %.60q", d.Handler)
+	}
+	if d.Image != "" {
+		if !(Demand{Image: d.Image}).metByAny(workers) {
+			return missingRuntimeText(d.Image)
+		}
+		all = append(all, "a container runtime")
 	}
 	for _, label := range sortedNames(d.On) {
 		text := fmt.Sprintf("label %.60s=%.60s", label, d.On[label])

@@ -60,6 +60,10 @@ type Spec struct {
 	// worker uses bash if the line has bash syntax, and otherwise sh.
 	Interpreter string `json:"interpreter,omitempty"`
 
+	// Image is the container image in which the command runs: a name such as "python:3.13", or the
+	// absolute path of a .sif file on the worker. Default: no container.
+	Image string `json:"image,omitempty"`
+
 	// PathPrefix is a colon-separated list of directories that the worker puts before the
 	// command's PATH. Older workers ignore it.
 	PathPrefix string `json:"path_prefix,omitempty"`
@@ -270,7 +274,7 @@ func (s Spec) Encode() []byte {
 func (s *Spec) isSimple() bool {
 	return s.Workflow == nil && s.StepOf == "" && s.Step == "" && s.ScheduledAt.IsZero() &&
 		s.Edited == nil && s.Debounce == nil &&
-		s.Inputs == nil && s.Interpreter == "" && s.PathPrefix == "" && s.Secrets == nil &&
+		s.Inputs == nil && s.Interpreter == "" && s.Image == "" && s.PathPrefix == "" && s.Secrets == nil &&
 		!s.Unique && s.KeyFor == 0 && s.Env == nil && s.Dir == "" && s.Stdin == nil && s.Timeout == 0 && s.Priority == 0 &&
 		s.Queue == "" && s.On == nil && s.Needs == nil && s.After == nil && !s.Held && s.HeldWith == "" && s.Control == "" &&
 		s.Task == "" && s.Retries == 0 && s.Backoff == Backoff{} && s.RetryOn == nil && s.FailOn == nil && s.At.IsZero() &&
@@ -321,7 +325,7 @@ func (s Spec) Validate() error {
 			return fmt.Errorf("task: spec: %w", err)
 		}
 	}
-	if err := cmp.Or(s.validateOwner(), s.validateInputs(), s.validateInterpreter(), s.validateEnv(), s.validateSecrets(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray(), s.validateWorkflow(), s.validateMaxMemory(), s.validateDebounce()); err != nil {
+	if err := cmp.Or(s.validateOwner(), s.validateInputs(), s.validateInterpreter(), s.validateImage(), s.validateGPUShare(), s.validateEnv(), s.validateSecrets(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray(), s.validateWorkflow(), s.validateMaxMemory(), s.validateDebounce()); err != nil {
 		return err
 	}
 	return s.validateText()

@@ -36,6 +36,9 @@ type Registration struct {
 	// requested. Only [Memory] can be enforced; other resources are merely counted.
 	Enforces []string `json:"enforces,omitempty"`
 
+	// Runtime is the worker's container runtime: "podman", "docker", "apptainer", or "" for none.
+	Runtime string `json:"runtime,omitempty"`
+
 	// Handlers lists the worker's handlers, and Commands reports whether the worker runs commands.
 	// If either field is nil, it does not restrict which tasks are assigned. Workers of release
 	// a6edfd5 leave both fields nil.

@@ -170,6 +170,7 @@ func specFields(s task.Spec) [][2]string {
 		}
 	}
 	add("secrets", strings.Join(slices.Sorted(maps.Values(s.Secrets)), " "))
+	add("image", s.Image)
 	add("timeout", time.Duration(s.Timeout).String())
 	add("priority", fmt.Sprint(s.Priority))
 	add("retries", fmt.Sprint(s.Retries))

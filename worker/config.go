@@ -136,6 +136,11 @@ type Config struct {
 	// HOME, LANG, USER and TMPDIR.
 	Env []string
 
+	// ContainerRuntime runs the tasks that have an image: "podman", "apptainer", "docker", or "auto"
+	// for the first of these that is installed. It requires Linux and a statically linked Guard.
+	// Docker cannot be combined with RunAs or RunAsOwner. Default: "none".
+	ContainerRuntime string
+
 	// RunAs is the local account, as USER or USER:GROUP, that runs commands and handler programs.
 	// These processes get that user's groups and home directory and none of the worker's
 	// privileges, so they cannot read the worker's keys or its files in Dir. RunAs requires Linux

@@ -30,6 +30,7 @@ const maxInstances = 100
 //	lock                      locked while a worker runs
 //	inputs/                   the cache of inputs from the blob store
 //	instances                 recent instance names of workers that used the directory
+//	containers/               the state of running containers; see package container
 //	output/                   task output, unless Config.Keep is set; see package output
 //	store                     the directory's ID, by which clients locate its current worker
 //	scratch/1f3a…-7           a reusable working or result directory; see scratch_dir_pool.go
@@ -121,7 +122,7 @@ func checkDedicated(dir string) error {
 		switch e.Name() {
 		case "lock":
 			return nil // a worker has used the directory before
-		case "output", "scratch", "instances", "instances.new", "store", cacheDir:
+		case "output", "scratch", "instances", "instances.new", "store", cacheDir, containerDir:
 		case "lost+found": // the directory is a mount point
 		default:
 			foreign = e.Name()

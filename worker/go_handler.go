@@ -44,7 +44,7 @@ type Task struct {
 	Fence    int64           // fencing token; increases with every assignment in the cluster
 	Worker   string          // name of the worker instance
 	Deadline time.Time       // zero if there is no deadline
-	GPUs     []string        // indexes or UUIDs of the GPUs allocated exclusively to the task
+	GPUs     []string        // indexes or UUIDs of the GPUs allocated to the task
 	Array    bool            // true for an array element, whose index is in the Index field
 	Index    int
 

@@ -30,6 +30,14 @@ func (c Config) findGPUs() (*gpu.Pool, error) {
 	return gpu.NewPool(devices), nil
 }
 
+// takeGPUs allocates the whole GPUs or the share of a GPU that a task needs.
+func takeGPUs(pool *gpu.Pool, needs task.Amounts) (gpu.Devices, bool) {
+	if share := needs[task.MilliGPUs]; share > 0 {
+		return pool.TakeShare(share)
+	}
+	return pool.Take(needs[task.GPUs])
+}
+
 // openCgroups sets up the cgroups that enforce memory limits. It returns nil if limits are disabled
 // or unavailable, and logs the reason if they are unavailable.
 func (c Config) openCgroups() *cgroup.Tree {

@@ -76,6 +76,7 @@ func (i *instance) registration(c liveState) []byte {
 	if i.w.cgroups != nil {
 		r.Enforces = []string{task.Memory}
 	}
+	r.Runtime = i.w.runtimeName()
 	r.Store, r.Shared = i.w.dir.store, i.w.cfg.Keep != ""
 	if i.w.direct != nil {
 		r.Direct = i.w.direct.Record()

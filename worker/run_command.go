@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/mwqueue/mw/internal/container"
 	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
@@ -85,6 +86,13 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 		defer group.Remove()
 		req.Cgroup = group.Dir
 	}
+	var ctr *container.Container
+	if a.spec.Image != "" {
+		if ctr, err = w.prepareContainer(a, &req); err != nil {
+			return startFailure(err)
+		}
+		defer w.closeContainer(ctr)
+	}
 	began := time.Now()
 	cmd, err := w.launcher.Start(ctx, req)
 	if err != nil {
@@ -98,7 +106,14 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 	if end.Unstarted || end.Errno != 0 && cause == nil && !end.Revoked {
 		return startFailureIn(a.runAs(), dir, scratch != nil, diagnoseStartError(a.runAs(), end, req.Path))
 	}
+	var containerErr error
+	if ctr != nil && outOfMemory {
+		ctr.Finish(-1) // The client was in the cgroup, so its status is the command's.
+	} else if ctr != nil {
+		outOfMemory, containerErr = finishContainer(ctr, a.spec.Image, &end)
+	}
 	r := commandRecord(end, cause, a.assigned.Charged())
+	recordContainerError(&r, containerErr)
 	if outOfMemory {
 		recordOutOfMemory(&r, a.spec.Needs[task.Memory])
 		requestMemory(&r, a.spec)
@@ -224,9 +239,13 @@ func (w *Worker) guardRequest(a *attempt, dir string, deadline time.Time) (guard
 		base = slices.Concat(base, w.cfg.HookEnv)
 	}
 	env := environ(base, a, dir, deadline)
-	path, argv, err := commandOf(a.runAs(), &a.spec, env, dir)
-	if err != nil {
-		return guard.Request{}, err
+	var path string
+	var argv []string
+	if a.spec.Image == "" { // In a container, startInContainer finds the program.
+		var err error
+		if path, argv, err = commandOf(a.runAs(), &a.spec, env, dir); err != nil {
+			return guard.Request{}, err
+		}
 	}
 	reserve := w.cfg.OutputTotal / 8 // held back from the quota, so that one command cannot starve the others
 	return guard.Request{

@@ -196,7 +196,7 @@ func (s *slots) start() (ready []*assignment) {
 		if suspect && s.busy > 0 {
 			break
 		}
-		gpus, ok := s.gpus.Take(a.attempt.spec.Needs[task.GPUs])
+		gpus, ok := takeGPUs(s.gpus, a.attempt.spec.Needs)
 		if !ok {
 			next++
 			continue

@@ -17,6 +17,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/internal/certexpiry"
+	"github.com/mwqueue/mw/internal/container"
 	"github.com/mwqueue/mw/internal/retries/lookup"
 	"github.com/mwqueue/mw/internal/seal"
 	"github.com/mwqueue/mw/machine"
@@ -34,7 +35,8 @@ type Worker struct {
 	cfg        Config
 	dir        *directory
 	launcher   *guard.Launcher
-	cgroups    *cgroup.Tree // nil if memory limits are not enforced
+	cgroups    *cgroup.Tree       // nil if memory limits are not enforced
+	containers *container.Runtime // nil if the worker has no container runtime
 	listener   net.Listener
 	advertised string // the listener's address as published to clients
 
@@ -98,6 +100,10 @@ func New(cfg Config) (*Worker, error) {
 	if err != nil {
 		return nil, err
 	}
+	containers, err := cfg.findRuntime()
+	if err != nil {
+		return nil, err
+	}
 	dir, err := openDirectory(cfg, runAs)
 	if err != nil {
 		return nil, err
@@ -114,7 +120,7 @@ func New(cfg Config) (*Worker, error) {
 	w := &Worker{
 		cfg: cfg, dir: dir, cgroups: cfg.openCgroups(), listener: listener, advertised: coordinator.Advertise(listener.Addr()),
 		launcher: guard.NewLauncher(cfg.Guard, cfg.Log), ended: newInbox[*attemptEnd](), gpus: gpus, traces: traces,
-		progress: progress.New(),
+		progress: progress.New(), containers: containers,
 	}
 	w.failures.log, w.healthTracker.changed = cfg.Log, make(chan struct{}, 1)
 	w.lifetime.begin(&cfg)
@@ -156,6 +162,7 @@ func (w *Worker) runUntilStopped(ctx context.Context, drain <-chan struct{}) err
 	defer w.launcher.Close()
 	background, end := context.WithCancel(context.WithoutCancel(ctx))
 	var wg sync.WaitGroup
+	wg.Go(w.leftoverContainers(background))
 	wg.Go(func() { w.dir.outputs.Prune(background) })
 	wg.Go(func() { w.dir.outputs.Serve(background, w.listener, false, w.routes(), w.advertised, w.cfg.Listen) })
 	wg.Go(func() { certexpiry.Watch(background, w.cfg.Log, w.cfg.KeyFile, w.cfg.CertFile) })
@@ -309,4 +316,10 @@ func (w *Worker) describe() any {
 }
 
 // RunGuard runs the guard process. The program in [Config.Guard] must call it. See [guard.Run].
-func RunGuard(in io.Reader, out io.Writer) int { return guard.Run(in, out) }
+// The same program is the first process of each container.
+func RunGuard(in io.Reader, out io.Writer) int {
+	if container.IsInit() {
+		return container.RunInit(startInContainer)
+	}
+	return guard.Run(in, out)
+}

@@ -31,6 +31,7 @@ type TaskRequest struct {
 	Env     map[string]Text `json:"env,omitempty" doc:"Environment variables."`
 	Secret  map[string]Text `json:"secret,omitempty" doc:"Environment variables, each with the name of the stored secret that provides its value."`
 	Dir     string          `json:"dir,omitempty" doc:"An absolute working directory on the worker. Default: a scratch directory."`
+	Image   string          `json:"image,omitempty" doc:"The container image in which the command runs, such as python:3.13."`
 	Stdin   task.Stdin      `json:"stdin,omitempty" doc:"The command's standard input."`
 
 	InheritFiles bool   `json:"inherit-files,omitempty" doc:"Copy the files that the task's dependencies left into its scratch directory."`
@@ -52,7 +53,7 @@ type TaskRequest struct {
 	CPUs   Text            `json:"cpus,omitempty" doc:"The number of worker slots."`
 	Mem    Text            `json:"mem,omitempty" doc:"Memory, such as 8G."`
 	MaxMem Text            `json:"max-mem,omitempty" doc:"After an out-of-memory kill, double mem for the next retry, up to this size."`
-	GPUs   Text            `json:"gpus,omitempty" doc:"The number of GPUs."`
+	GPUs   Text            `json:"gpus,omitempty" doc:"The number of GPUs, or a share of one GPU such as 0.5."`
 	Need   map[string]Text `json:"need,omitempty" doc:"Units of worker resources, concurrency limits and rate limits."`
 	On     map[string]Text `json:"on,omitempty" doc:"Labels that the worker must have."`
 
@@ -80,7 +81,7 @@ type TaskRequest struct {
 // Spec converts the request to a task, without its dependencies.
 func (r TaskRequest) Spec() (spec task.Spec, elements submit.Elements, err error) {
 	spec = task.Spec{
-		Name: r.Name, Env: texts(r.Env), Secrets: texts(r.Secret), Dir: r.Dir, Stdin: r.Stdin, Priority: r.Priority, Held: r.Hold, On: texts(r.On),
+		Name: r.Name, Env: texts(r.Env), Secrets: texts(r.Secret), Dir: r.Dir, Image: r.Image, Stdin: r.Stdin, Priority: r.Priority, Held: r.Hold, On: texts(r.On),
 		At: r.At, Delay: task.Duration(r.In), Timeout: task.Duration(r.Timeout), Expire: task.Duration(r.Expire), Grace: task.Duration(r.Grace),
 		Retries: r.Retries, RetryOn: splitCommas(r.RetryOn), FailOn: splitCommas(r.FailOn), AtMostOnce: r.AtMostOnce,
 		OnFailure: r.hook(r.OnFailure), OnSuccess: r.hook(r.OnSuccess),
@@ -172,7 +173,9 @@ func (r TaskRequest) readNeeds(spec *task.Spec) error {
 	for _, name := range slices.Sorted(maps.Keys(needs)) {
 		text := string(needs[name])
 		n, err := strconv.ParseInt(text, 10, 64)
-		if name == task.Memory {
+		if share, ok := units.ParseGPUShare(text); ok && name == task.GPUs {
+			name, n = task.MilliGPUs, share
+		} else if name == task.Memory {
 			var ok bool
 			if n, ok = units.ParseSize(text); !ok {
 				return fmt.Errorf("%s is %.40q, want a size such as 512M or 8G", name, text)

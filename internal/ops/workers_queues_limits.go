@@ -44,6 +44,7 @@ type Worker struct {
 	Commands *bool             `json:"commands,omitempty"` // False if the worker runs only handlers.
 	Offers   task.Amounts      `json:"offers,omitempty"`   // The worker's resources, with memory in bytes.
 	Enforces []string          `json:"enforces,omitempty"` // The resources whose limits the worker enforces.
+	Runtime  string            `json:"runtime,omitempty"`  // The container runtime, if any.
 	Labels   map[string]string `json:"labels,omitempty"`
 	Since    time.Time         `json:"since,omitzero"`
 	Deadline time.Time         `json:"deadline,omitzero"` // When a worker with a time limit stops its tasks.
@@ -54,7 +55,7 @@ type Worker struct {
 func NewWorker(w submit.Worker) Worker {
 	v := Worker{
 		Instance: w.Instance, Name: w.Name, Addr: w.Addr, Host: w.Host, PID: w.PID, Version: w.Version, Slots: w.Slots,
-		Queues: w.Queues, Handlers: w.Handlers, Commands: w.Commands, Offers: w.Offers, Enforces: w.Enforces, Labels: w.Labels,
+		Queues: w.Queues, Handlers: w.Handlers, Commands: w.Commands, Offers: w.Offers, Enforces: w.Enforces, Runtime: w.Runtime, Labels: w.Labels,
 		Reason: w.HealthReason, Since: w.Since.UTC(), Deadline: w.Deadline, Tasks: append([]task.ID{}, w.Assigned...),
 	}
 	switch {

@@ -112,7 +112,7 @@ func (c *capacity) deficit(of *class) float64 {
 	fraction := func(need, free int64) float64 { return float64(need-free) / float64(need) }
 	most := fraction(int64(of.demand.Slots()), int64(c.free))
 	for name, n := range of.demand.Needs {
-		if name != task.CPUs && n > 0 {
+		if name != task.CPUs && n > 0 && (name != task.MilliGPUs || c.left[task.GPUs] < 1) {
 			most = max(most, fraction(n, c.left[name]))
 		}
 	}

@@ -1,4 +1,4 @@
-// Package gpu detects a machine's GPUs and allocates each to one task at a time. This package is
+// Package gpu detects a machine's GPUs and allocates them, or shares of them. This package is
 // part of mw's implementation and is not meant for users. Its exported names are kept for
 // compatibility.
 //
@@ -36,6 +36,7 @@ type Devices struct {
 
 	variable string // the vendor's variable that lists the IDs
 	order    string // the value of CUDA_DEVICE_ORDER; "" for ROCm
+	share    int64  // thousandths of the only device; 0 for whole devices
 }
 
 // Environ returns the environment variables that restrict a command to these devices, or nil if
@@ -53,12 +54,15 @@ func (d Devices) Environ() map[string]string {
 
 // A Pool allocates devices. A nil Pool is empty. It is not safe for concurrent use.
 type Pool struct {
-	all   Devices
-	taken map[string]bool
+	all    Devices
+	taken  map[string]bool  // the devices that are in use, fully or partly
+	shared map[string]int64 // the thousandths in use of each shared device
 }
 
 // NewPool returns a pool in which all devices are free.
-func NewPool(all Devices) *Pool { return &Pool{all: all, taken: make(map[string]bool)} }
+func NewPool(all Devices) *Pool {
+	return &Pool{all: all, taken: make(map[string]bool), shared: make(map[string]int64)}
+}
 
 // Take allocates the first n free devices. If fewer are free, it allocates none and returns false.
 func (p *Pool) Take(n int64) (d Devices, ok bool) {
@@ -79,10 +83,36 @@ func (p *Pool) Take(n int64) (d Devices, ok bool) {
 	return d, true
 }
 
-// Return frees devices that were allocated by Take.
+// TakeShare allocates a share of one device, in thousandths. It chooses the fullest device on which
+// the share fits, to keep whole devices free. It returns false if the share fits nowhere.
+func (p *Pool) TakeShare(share int64) (d Devices, ok bool) {
+	const whole = 1000
+	if p == nil || share < 1 || share > whole {
+		return Devices{}, false
+	}
+	best := ""
+	for _, id := range p.all.IDs {
+		if used := p.shared[id]; used > p.shared[best] && used+share <= whole {
+			best = id
+		}
+	}
+	if d = p.all; best != "" {
+		d.IDs = []string{best}
+	} else if d, ok = p.Take(1); !ok {
+		return d, false
+	}
+	d.share = share
+	p.shared[d.IDs[0]] += share
+	return d, true
+}
+
+// Return frees devices that were allocated by Take or TakeShare.
 func (p *Pool) Return(d Devices) {
 	for _, id := range d.IDs {
-		delete(p.taken, id)
+		if p.shared[id] -= d.share; p.shared[id] <= 0 {
+			delete(p.shared, id)
+			delete(p.taken, id)
+		}
 	}
 }
 

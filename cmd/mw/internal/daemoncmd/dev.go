@@ -40,6 +40,7 @@ Examples:
 			&cli.StringFlag{Name: "data", Usage: "store data in `DIR`", DefaultText: "a temporary directory, removed on exit"},
 			&cli.StringFlag{Name: "listen", Value: "127.0.0.1:2181", Usage: "listen on `ADDR`; port 0 picks a free port"},
 			apiListenFlag(),
+			containerRuntimeFlag(),
 			daemon.InsecureFlag(),
 		}, cmdline.LogFlags()...),
 		Action: func(c *cli.Context) (err error) {
@@ -121,6 +122,9 @@ func devConfig(c *cli.Context) (local.Config, error) {
 		}
 	}
 	if cfg.Guard, err = daemon.GuardArgv(); err != nil {
+		return cfg, err
+	}
+	if cfg.ContainerRuntime, err = readContainerRuntime(c, cfg.Guard); err != nil {
 		return cfg, err
 	}
 	cfg.Log, err = cmdline.NewLogger(c, zerolog.WarnLevel)

@@ -4,6 +4,7 @@ import (
 	"os"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/worker"
 	"github.com/mwqueue/mw/worker/guard"
 	"github.com/urfave/cli/v2"
 )
@@ -22,7 +23,7 @@ for mw lock.`,
 		Action: func(c *cli.Context) error {
 			switch c.NArg() {
 			case 0:
-				return cmdline.Exit(guard.Run(os.Stdin, os.Stdout))
+				return cmdline.Exit(worker.RunGuard(os.Stdin, os.Stdout))
 			case 1:
 				return cmdline.Usagef(c, "guard is an internal command of mw worker and mw lock")
 			}

@@ -60,6 +60,7 @@ Examples:
 			&cli.StringSliceFlag{Name: "handler", Usage: "register a handler as `NAME=PROGRAM`; the program reads the task's arguments from stdin and prints the result; repeatable"},
 			&cli.StringFlag{Name: "run-as", Usage: "run commands as `USER` or USER:GROUP, without access to the worker's data and keys; requires root", DefaultText: "the worker's user"},
 			&cli.BoolFlag{Name: "run-as-owner", Usage: "run each command as the Unix account of its verified owner; other tasks need --run-as; requires root"},
+			containerRuntimeFlag(),
 			daemon.DataFlag("worker-NAME", "store data in `DIR`"),
 			&cli.StringFlag{Name: "listen", Value: "127.0.0.1:0", Usage: "also serve task output over plain HTTP on `ADDR`; port 0 picks a free port"},
 			&cli.Int64Flag{Name: "output-limit", DefaultText: "all", Usage: "keep only the first `N` bytes of each output; the last 16 KiB are still stored with the task"},
@@ -162,6 +163,9 @@ func WorkerConfig(c *cli.Context) (worker.Config, error) {
 		return cfg, err
 	}
 	if cfg.Guard, err = daemon.GuardArgv(); err != nil {
+		return cfg, err
+	}
+	if cfg.ContainerRuntime, err = readContainerRuntime(c, cfg.Guard); err != nil {
 		return cfg, err
 	}
 	if cfg.Log, err = cmdline.NewLogger(c, zerolog.InfoLevel); err != nil {

@@ -131,7 +131,7 @@ func warnUnavailableResources(ctx context.Context, client ops.Queue, needs task.
 	}
 	for _, name := range slices.Sorted(maps.Keys(needs)) {
 		limited := slices.ContainsFunc(limits, func(l ops.Limit) bool { return l.Name == name })
-		offered := slices.ContainsFunc(workers, func(w ops.Worker) bool { return w.Offers[name] > 0 })
+		offered := slices.ContainsFunc(workers, func(w ops.Worker) bool { return w.Offers.Covers(task.Amounts{name: 1}) })
 		if name != task.CPUs && !limited && !offered {
 			console.Notef("no worker offers %s and no limit has that name, so the tasks will wait (see mw worker --offer, mw limit set)", name)
 		}

@@ -89,6 +89,7 @@ func specFields(spec task.Spec, field func(name, value string)) error {
 		spec.Stdin = nil
 	}
 	field("queue", spec.Queue)
+	field("image", spec.Image)
 	field("needs", console.Abbreviate(spec.Needs.String(), 400))
 	field("on", console.Abbreviate(console.FormatPairs(spec.On), 400))
 	if spec.Retries > 0 {
@@ -101,7 +102,7 @@ func specFields(spec task.Spec, field func(name, value string)) error {
 		spec.Workflow = nil
 	}
 	spec.Shell, spec.Argv, spec.Dir, spec.Requires, spec.Owner = "", nil, "", nil, ""
-	spec.Queue, spec.Needs, spec.On, spec.Retries, spec.OnSuccess, spec.OnFailure = "", nil, nil, 0, nil, nil
+	spec.Image, spec.Queue, spec.Needs, spec.On, spec.Retries, spec.OnSuccess, spec.OnFailure = "", "", nil, nil, 0, nil, nil
 	rest, err := json.Marshal(view.NewSpecJSON(spec, false))
 	if text := string(rest); text != "{}" {
 		field("spec", console.Abbreviate(text, 400))

@@ -14,7 +14,7 @@ func ChangeFlags() []cli.Flag {
 		&cli.DurationFlag{Category: category, Name: "timeout", Usage: "stop an attempt that runs longer than `D`; 0 removes the limit", DefaultText: "unchanged"},
 		&cli.IntFlag{Category: category, Name: "cpus", Usage: "reserve `N` of the worker's slots", DefaultText: "unchanged"},
 		&cli.StringFlag{Category: category, Name: "mem", Usage: "reserve `SIZE` of the worker's memory, such as 8G"},
-		&cli.IntFlag{Category: category, Name: "gpus", Usage: "reserve `N` of the worker's GPUs", DefaultText: "unchanged"},
+		&cli.StringFlag{Category: category, Name: "gpus", Usage: "reserve `N` of the worker's GPUs, or a share of one GPU such as 0.5", DefaultText: "unchanged"},
 		&cli.StringSliceFlag{Category: category, Name: "need", Usage: "reserve `NAME=N` units of a resource or limit; repeatable"},
 		&cli.StringSliceFlag{Category: category, Name: "on", Usage: "run only on workers with the label `K=V`; repeatable"},
 	}

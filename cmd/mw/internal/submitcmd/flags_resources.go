@@ -1,9 +1,12 @@
 package submitcmd
 
 import (
+	"cmp"
+	"fmt"
 	"strconv"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/internal/units"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -15,14 +18,16 @@ func resourceFlags() []cli.Flag {
 		&cli.IntFlag{Category: category, Name: "cpus", Usage: "reserve `N` of the worker's slots", DefaultText: "1"},
 		&cli.StringFlag{Category: category, Name: "mem", Usage: "reserve `SIZE` of the worker's memory, such as 8G; workers that enforce memory limits kill a task that uses more (see mw workers)"},
 		&cli.StringFlag{Category: category, Name: "max-mem", Usage: "after an out-of-memory kill, double --mem for the next retry, up to `SIZE`; requires --mem and --retries"},
-		&cli.IntFlag{Category: category, Name: "gpus", Usage: "reserve `N` of the worker's GPUs; their indexes are passed in CUDA_VISIBLE_DEVICES or ROCR_VISIBLE_DEVICES", DefaultText: "none"},
+		&cli.StringFlag{Category: category, Name: "gpus", Usage: "reserve `N` of the worker's GPUs, or a share of one GPU such as 0.5; the indexes are passed in CUDA_VISIBLE_DEVICES or ROCR_VISIBLE_DEVICES", DefaultText: "none"},
 		&cli.StringSliceFlag{Category: category, Name: "need", Usage: "reserve `NAME=N` units of a worker resource, concurrency limit or rate limit (see mw limit); NAME alone means 1; repeatable"},
+		&cli.StringFlag{Category: category, Name: "image", Usage: "run the command in a container from `IMAGE`, such as python:3.13; only workers with Podman, Docker or Apptainer get the task"},
 		&cli.StringSliceFlag{Category: category, Name: "on", Usage: "run only on workers with the label `K=V`, such as arch=arm64; repeatable"},
 	}
 }
 
 // readResources validates the resource and label flags and stores them in spec.
 func readResources(c *cli.Context, spec *task.Spec) (err error) {
+	spec.Image = c.String("image")
 	if spec.On, err = cmdline.ReadPairs(c, "on"); err != nil {
 		return err
 	}
@@ -35,13 +40,17 @@ func readResources(c *cli.Context, spec *task.Spec) (err error) {
 		}
 	}
 	for flag, name := range map[string]string{"cpus": task.CPUs, "mem": task.Memory, "gpus": task.GPUs} {
-		// --gpus 0 requests no GPUs; it serves to override the flag's environment variable.
-		if !c.IsSet(flag) || flag == "gpus" && c.Int(flag) == 0 {
+		if !c.IsSet(flag) {
 			continue
 		}
 		text := c.String(flag)
-		if flag != "mem" {
-			text = strconv.Itoa(c.Int(flag))
+		if flag == "gpus" {
+			if name, text, err = gpuAmount(text); err != nil {
+				return cmdline.Usagef(c, "--gpus: %v", err)
+			}
+			if text == "0" { // --gpus 0 serves to override the flag's environment variable.
+				continue
+			}
 		}
 		if _, ok := spec.Needs[name]; ok {
 			return cmdline.Usagef(c, "give --%s or --need %s=N, not both", flag, name)
@@ -56,6 +65,18 @@ func readResources(c *cli.Context, spec *task.Spec) (err error) {
 		spec.Needs[name] = n
 	}
 	return nil
+}
+
+// gpuAmount converts the value of --gpus to a resource and its amount.
+func gpuAmount(text string) (name, amount string, err error) {
+	if share, ok := units.ParseGPUShare(text); ok {
+		return task.MilliGPUs, strconv.FormatInt(share, 10), nil
+	}
+	n, err := strconv.ParseInt(cmp.Or(text, "0"), 0, 64)
+	if err != nil {
+		return "", "", fmt.Errorf("got %.40q, want a whole number, or a share of one GPU from 0.001 to 0.999", text)
+	}
+	return task.GPUs, strconv.FormatInt(n, 10), nil
 }
 
 // readAmounts parses a repeatable NAME=N flag.

@@ -33,7 +33,7 @@ var fieldKinds = map[string]taskfile.Kind{
 // directives. fieldWith maps a field to the field that it requires. See [taskfile.Field].
 var (
 	fieldUnless = map[string][]string{
-		"here": {"dir"}, "dir": {"here"}, "at": {"in"}, "in": {"at"}, "retries": {"at-most-once"}, "at-most-once": {"retries"},
+		"image": {"handler"}, "here": {"dir"}, "dir": {"here"}, "at": {"in"}, "in": {"at"}, "retries": {"at-most-once"}, "at-most-once": {"retries"},
 		"key": {"unique"}, "unique": {"key"}, "key-for": {"unique"}, "detach": {"follow"}, "follow": {"detach"},
 	}
 	fieldWith = map[string]string{"backoff": "retries", "retry-on": "retries", "fail-on": "retries", "key-for": "key", "max-fails": "array"}

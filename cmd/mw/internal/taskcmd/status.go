@@ -213,6 +213,7 @@ func printStatus(w io.Writer, t ops.Details, env bool) error {
 	}
 	field("elements", view.ElementsText(t.Task))
 	field("command", console.Abbreviate(t.Command, 400))
+	field("image", console.Abbreviate(t.Spec.Image, 400))
 	field("dir", console.Abbreviate(t.Spec.Dir, 400))
 	if n := len(t.Spec.Stdin); n > 0 {
 		name := "stdin"

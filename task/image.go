@@ -1,0 +1,65 @@
+package task
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/mwqueue/mw/internal/lazyregexp"
+)
+
+// wordImage is the capability to run a task in a container.
+const wordImage = "image"
+
+// The values of [Demand].Image.
+const (
+	imageOCI = "oci" // a name in a registry, which every runtime can run
+	imageSIF = "sif" // a file, which only Apptainer can run
+)
+
+const maxImage = 512
+
+// These patterns exclude options, and Podman's transports such as "dir:/path".
+var (
+	imageName = lazyregexp.New(`^[A-Za-z0-9][\w.-]*(:\d+)?(/[A-Za-z0-9][\w.-]*)*(:\w[\w.-]*)?(@\w+:[0-9a-f]+)?$`)
+	imageFile = lazyregexp.New(`^/[\w./+@=: -]*\.sif$`)
+)
+
+func (s Spec) validateImage() error {
+	switch {
+	case s.Image == "":
+	case s.Shell == "" && len(s.Argv) == 0:
+		return errors.New("task: spec: an image is only allowed for commands")
+	case len(s.Image) > maxImage, !imageFile().MatchString(s.Image) && (!imageName().MatchString(s.Image) || strings.HasSuffix(s.Image, ".sif")):
+		return fmt.Errorf("task: spec: invalid image %.60q: want a name such as python:3.13 or ghcr.io/org/app:v1, or the absolute path of a .sif file", s.Image)
+	}
+	return nil
+}
+
+// usesImage reports whether the task or one of its hooks runs in a container.
+func (s *Spec) usesImage() bool {
+	return s != nil && (s.Image != "" || s.OnSuccess.usesImage() || s.OnFailure.usesImage())
+}
+
+// imageFormat returns the value of [Demand].Image for an image.
+func imageFormat(image string) string {
+	switch {
+	case image == "":
+		return ""
+	case image[0] == '/':
+		return imageSIF
+	}
+	return imageOCI
+}
+
+// runsImages reports whether the worker's container runtime can run images of the given format.
+func (r *Registration) runsImages(format string) bool {
+	return format == "" || format == imageOCI && r.Runtime != "" || r.Runtime == "apptainer"
+}
+
+func missingRuntimeText(format string) string {
+	if format == imageSIF {
+		return "no worker has Apptainer, which a .sif image requires"
+	}
+	return "no worker has a container runtime (Podman, Docker or Apptainer)"
+}
