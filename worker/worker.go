@@ -163,6 +163,7 @@ func (w *Worker) runUntilStopped(ctx context.Context, drain <-chan struct{}) err
 	background, end := context.WithCancel(context.WithoutCancel(ctx))
 	var wg sync.WaitGroup
 	wg.Go(w.leftoverContainers(background))
+	defer w.containers.Close()
 	wg.Go(func() { w.dir.outputs.Prune(background) })
 	wg.Go(func() { w.dir.outputs.Serve(background, w.listener, false, w.routes(), w.advertised, w.cfg.Listen) })
 	wg.Go(func() { certexpiry.Watch(background, w.cfg.Log, w.cfg.KeyFile, w.cfg.CertFile) })
@@ -316,10 +317,13 @@ func (w *Worker) describe() any {
 }
 
 // RunGuard runs the guard process. The program in [Config.Guard] must call it. See [guard.Run].
-// The same program is the first process of each container.
+// The same program is the first process of each container, and deletes the containers after a crash.
 func RunGuard(in io.Reader, out io.Writer) int {
 	if container.IsInit() {
 		return container.RunInit(startInContainer)
+	}
+	if container.IsJanitor() {
+		return container.RunJanitor(in)
 	}
 	return guard.Run(in, out)
 }

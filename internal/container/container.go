@@ -3,7 +3,6 @@ package container
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -89,7 +88,10 @@ type Container struct {
 
 // Prepare creates the control directory of a new container. The caller must call [Container.Close].
 func (r *Runtime) Prepare(o Options) (_ *Container, err error) {
-	name := "mw-" + strings.ToLower(rand.Text())
+	if err := r.startJanitor(); err != nil {
+		return nil, err
+	}
+	name := r.prefix + randomWord()
 	c := &Container{Path: r.path, Env: clientEnv(&o), dir: filepath.Join(r.dir, name), conn: make(chan *net.UnixConn, 1), report: make(chan *Report, 1)}
 	h := hostFor(o.As, c.Env)
 	if c.Argv, err = r.arguments(&o, h, name, c.dir); err != nil {

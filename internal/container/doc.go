@@ -24,6 +24,8 @@
 //   - Init kills the command when the worker or the client dies. It detects the worker's death by
 //     the end of the socket. The client's stdin is a FIFO, which loses its last reader when the
 //     client dies.
+//   - A janitor process deletes the stopped containers of a worker that was killed. If the janitor
+//     is killed too, the next worker deletes them.
 //   - The client runs as the task's Unix account, so a container has only that account's rights.
 //     Docker's daemon runs as root, so [Find] refuses Docker if commands run as other users.
 package container

@@ -1,9 +1,11 @@
 package container
 
 import (
+	"crypto/rand"
 	"debug/elf"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 )
 
@@ -40,6 +43,10 @@ type Runtime struct {
 	path string   // the client's executable
 	init []string // the command line of a program that calls RunInit
 	dir  string   // holds one control directory per container
+
+	prefix  string     // starts the name of each container; unique to this Runtime
+	mu      sync.Mutex // protects janitor
+	janitor io.Closer  // the stdin of the janitor process, or nil if it is not running
 }
 
 // Find returns the chosen runtime, or nil if the choice is [None] or empty. It searches the PATH
@@ -77,8 +84,10 @@ func Find(choice string, init []string, otherUsers bool, dir string) (*Runtime, 
 	if err := checkStatic(init[0]); err != nil {
 		return nil, err
 	}
-	return &Runtime{choice, path, init, dir}, nil
+	return &Runtime{Name: choice, path: path, init: init, dir: dir, prefix: "mw-" + randomWord() + "-"}, nil
 }
+
+func randomWord() string { return strings.ToLower(rand.Text()[:12]) }
 
 // checkStatic returns an error unless the program can run in any image.
 func checkStatic(program string) error {
