@@ -115,6 +115,7 @@ func (c *candidate) serveQueries(l *direct.Listener) (stop func()) {
 	mux.HandleFunc("GET /queues", c.listQueues)
 	mux.HandleFunc("GET /limits", c.listLimits)
 	mux.HandleFunc("GET /owners", c.listOwners)
+	mux.HandleFunc("GET /startable", c.listStartable)
 	mux.HandleFunc("GET /place", c.findPlace)
 	mux.HandleFunc("GET /ends", c.findEnds)
 	mux.HandleFunc("GET /match", c.matchTasks)
@@ -175,6 +176,12 @@ func (c *candidate) listQueues(w http.ResponseWriter, r *http.Request) {
 // listOwners serves GET /owners and responds with a list of owners.State.
 func (c *candidate) listOwners(w http.ResponseWriter, r *http.Request) {
 	c.serveFromBoard(w, r, func(b *board.Board) any { return b.Owners() })
+}
+
+// listStartable serves GET /startable?worker=REGISTRATION and responds with a placement.Startable.
+func (c *candidate) listStartable(w http.ResponseWriter, r *http.Request) {
+	worker := task.ParseRegistration([]byte(r.FormValue("worker")))
+	c.serveFromBoard(w, r, func(b *board.Board) any { return b.Startable(&worker) })
 }
 
 // findPlace serves GET /place?task=N and responds with [task.Place].

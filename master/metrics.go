@@ -89,11 +89,12 @@ type load struct {
 	counts           board.Counts
 	hooks            hookhealth.Report
 	backlog          backlog.Record
+	slotsWanted      map[string]int // by queue
 }
 
 func (l *leader) load() load {
 	workers, drained := l.b.Alive()
-	return load{l.b.Loads(), workers, drained, l.b.Sick(), l.b.Counts(), l.b.Hooks(), l.b.Backlog()}
+	return load{l.b.Loads(), workers, drained, l.b.Sick(), l.b.Counts(), l.b.Hooks(), l.b.Backlog(), l.b.SlotsWanted()}
 }
 
 // Metrics returns the handler of GET /metrics. It serves the master's counters in Prometheus format
@@ -171,10 +172,12 @@ func writeLoad(p *metrics.Page, l load) {
 	p.Value(float64(l.hooks.FailedTotal))
 	writeBacklog(p, l.backlog)
 	var queues metrics.Series[board.Load]
+	wanted := make(map[*board.Load]int)
 	for _, q := range l.queues {
 		of := queues.Get(q.Queue, "")
 		of.Waiting += q.Waiting
 		of.Assigned += q.Assigned
+		wanted[of] += l.slotsWanted[q.Queue]
 		if !q.Paused {
 			of.Oldest = max(of.Oldest, q.Oldest)
 		}
@@ -188,5 +191,6 @@ func writeLoad(p *metrics.Page, l load) {
 	each("mw_queue_waiting", "Tasks and array elements that are waiting for a worker.", func(q *board.Load) float64 { return float64(q.Waiting) })
 	each("mw_queue_oldest_waiting_seconds", "Waiting time of the oldest ready task. For an array, the time since its last assignment. 0 if no task is waiting or the queue is paused.",
 		func(q *board.Load) float64 { return q.Oldest.Seconds() })
+	each("mw_queue_slots_wanted", "Slots that assigned tasks occupy, plus slots for the tasks that wait only for a worker.", func(q *board.Load) float64 { return float64(wanted[q]) })
 	each("mw_queue_assigned", "Tasks and element ranges that are assigned to workers.", func(q *board.Load) float64 { return float64(q.Assigned) })
 }

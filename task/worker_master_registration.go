@@ -66,6 +66,9 @@ type Registration struct {
 	// is not assigned a task whose timeout would end later.
 	Deadline time.Time `json:"deadline,omitzero"`
 
+	// Ticket is set if an autoscaler has started the worker. It begins with the name of the pool.
+	Ticket string `json:"ticket,omitempty"`
+
 	// These fields each hold a reason why the worker cannot run tasks, or "".
 	Unhealthy string `json:"unhealthy,omitempty"` // the health check fails; the worker starts no task
 	Fault     string `json:"fault,omitempty"`     // a local problem, such as a full disk, prevented the last start

@@ -107,6 +107,10 @@ type Config struct {
 	// no task whose timeout is longer than the time until then. Default: none.
 	TimeLimit time.Duration
 
+	// Ticket is set by "mw autoscale" for the workers that it starts. The worker can register only
+	// while the ticket exists, and drains when the ticket is deleted.
+	Ticket string
+
 	// StopGrace is the time between SIGTERM and SIGKILL when the worker kills a command. Default:
 	// 10 s.
 	StopGrace time.Duration
@@ -217,7 +221,7 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	maps.Copy(offers, c.Offers)
 	c.Offers = offers
-	if err := c.checkPrograms(); err != nil {
+	if err := cmp.Or(c.checkPrograms(), c.checkTicket()); err != nil {
 		return c, err
 	}
 	for _, name := range c.Queues {

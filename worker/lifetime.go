@@ -27,13 +27,16 @@ type lifetime struct {
 	idleTimer   *time.Timer // nil until the worker is first idle
 	isIdle      bool
 
-	drain     chan struct{} // closed by startDrain
+	drain     chan struct{} // closed by startDrain; nil if the worker never drains by itself
 	drainOnce sync.Once
 }
 
 // begin starts counting toward the time limit.
 func (l *lifetime) begin(cfg *Config) {
-	l.log, l.idleTimeout, l.drain = cfg.Log, cfg.IdleTimeout, make(chan struct{})
+	l.log, l.idleTimeout = cfg.Log, cfg.IdleTimeout
+	if cfg.IdleTimeout > 0 || cfg.Ticket != "" {
+		l.drain = make(chan struct{})
+	}
 	if cfg.TimeLimit > 0 {
 		end, shutdown := time.Now().Add(cfg.TimeLimit), allocation.ShutdownTime(cfg.TimeLimit, cfg.StopGrace)
 		l.deadline, l.exitBy, l.maxGrace = end.Add(-shutdown), end.Add(-shutdown/10), max(shutdown/2, shutdown-30*time.Second)
@@ -41,7 +44,7 @@ func (l *lifetime) begin(cfg *Config) {
 }
 
 // limit calls run with a context that also ends at the deadline, and with a drain channel that also
-// closes at the idle timeout. A stop at the deadline is not an error.
+// closes on startDrain. A stop at the deadline is not an error.
 func (l *lifetime) limit(ctx context.Context, drain <-chan struct{}, run func(context.Context, <-chan struct{}) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -51,7 +54,7 @@ func (l *lifetime) limit(ctx context.Context, drain <-chan struct{}, run func(co
 			stop(errTimeLimit)
 		}).Stop()
 	}
-	if l.idleTimeout > 0 {
+	if l.drain != nil {
 		defer l.setIdle(false)
 		go func(requested <-chan struct{}) { // exits when limit returns
 			select {

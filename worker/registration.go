@@ -66,7 +66,7 @@ func (i *instance) registration(c liveState) []byte {
 		Name: i.w.cfg.Name, Addr: i.w.advertised, Slots: i.w.cfg.Slots, Queues: i.w.cfg.Queues, Labels: i.w.cfg.Labels, Offers: i.w.cfg.Offers,
 		Host: host, PID: os.Getpid(), Version: i.w.cfg.Version, Role: i.w.cfg.Coordinator.Role.String(), Knows: task.Words(), Marks: true, Cancels: true, Stopping: c.stopping, Draining: c.draining, Reports: c.hasProgress,
 	}
-	r.Deadline = i.w.lifetime.deadline.UTC()
+	r.Deadline, r.Ticket = i.w.lifetime.deadline.UTC(), i.w.cfg.Ticket
 	r.Unhealthy, r.Fault, r.Failing = c.unhealthy, c.fault, c.failing
 	r.Handlers = slices.AppendSeq(slices.AppendSeq([]string{}, maps.Keys(i.w.cfg.Handlers)), maps.Keys(i.w.cfg.Programs))
 	slices.Sort(r.Handlers)
@@ -98,7 +98,7 @@ func (i *instance) tryRegister(ctx context.Context, data []byte) error {
 	}
 	i.tree = attempts.TreeID(tasks)
 	i.w.dir.outputs.SetTree(i.tree)
-	_, err = i.s.Multi(ctx,
+	_, err = i.createRegistration(ctx,
 		coordinator.CreateOp(task.AssignmentsPath(i.name), i.w.drain, coordinator.Persistent),
 		coordinator.CreateOp(task.WorkerPath(i.name), data, coordinator.Ephemeral))
 	if !errors.Is(err, coordinator.ErrNodeExists) {

@@ -123,6 +123,7 @@ func (w *Worker) serve(ctx context.Context, drain <-chan struct{}, s *coordinato
 	wg.Go(func() { i.watchRemovals(live) })
 	w.blobs.session.Store(s)
 	wg.Go(func() { w.blobs.serve(live, s) })
+	wg.Go(func() { i.watchTicket(live) })
 	wg.Go(func() {
 		w.turns.Write(live, s, func(t *turns.Turn) {
 			select {

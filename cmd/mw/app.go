@@ -63,6 +63,7 @@ func builders() []builder {
 		{"server", servercmd.ServerCommand},
 		{"master", daemoncmd.MasterCommand},
 		{"worker", daemoncmd.WorkerCommand},
+		{"autoscale", daemoncmd.AutoscaleCommand},
 		{"access", accesscmd.AccessCommand},
 		{"token", tokencmd.TokenCommand},
 		{"login", tokencmd.LoginCommand},

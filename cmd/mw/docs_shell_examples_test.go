@@ -65,7 +65,7 @@ unset BASH_ENV
 set -o pipefail
 mw() {
 	case "$1 ${2:--}" in
-	"dev -"* | "master -"* | "worker -"* | "server -"*)
+	"dev -"* | "master -"* | "worker -"* | "autoscale -"* | "server -"*)
 		if [ $BASHPID = $$ ]; then mw "$@" & return; fi
 		: > "$WORK/pid.$BASHPID"
 		exec mw "$@" >> "$WORK/roles.log" 2>&1 < /dev/null ;;

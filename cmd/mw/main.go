@@ -7,7 +7,7 @@
 //	submitcmd    submit, each, cron
 //	taskcmd      ps, top, status, explain, events, wait, logs, results, report, files, cancel, retry, hold, release
 //	clustercmd   workers, drain, undrain, queue, limit, secret, owner, audit
-//	daemoncmd    dev, master, worker, guard
+//	daemoncmd    dev, master, worker, autoscale, guard
 //	servercmd    server, doctor
 //	accesscmd    access
 //	zkcmd        zk, lock

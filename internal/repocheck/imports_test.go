@@ -24,6 +24,7 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"coordinator/...", "coordinator/... task httpguard zkserver/wire", "the coordinator shares only the wire format with the server"},
 	{"internal/ops/...", "internal/ops/... internal/inputs internal/audit internal/placement submit/... jobscript taskfile values " + sharedByRoles, "operations are built on the client"},
 
+	{"internal/autoscale", "internal/placement coordinator task metrics", "the autoscaler needs only a session and the placement rules"},
 	{"internal/retries/lookup", "internal/retries coordinator task/...", "all roles share the search for retries"},
 
 	{"internal/blobstore", "coordinator task direct", "every role uses the blob store"},

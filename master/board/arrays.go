@@ -30,6 +30,8 @@ type arrayTable struct {
 	sizes  map[task.Seq]int // the element count of every unfinished array
 	unread []Unit           // arrays whose element states must be read; entries may be stale
 
+	concurrency map[task.Seq]int // [task.Array].Together of the unfinished arrays that set it
+
 	counted elementCounts
 }
 
@@ -402,6 +404,7 @@ func (b *Board) arrayEnded(u Unit) {
 		return
 	}
 	delete(b.arrays.sizes, u.Task)
+	delete(b.arrays.concurrency, u.Task)
 	a := b.arrays.byTask[u.Task]
 	if a == nil {
 		return

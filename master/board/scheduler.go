@@ -77,7 +77,7 @@ func New(l Limits, now time.Time) *Board {
 	b.timers = timers{clock: c, units: units}
 	b.deps = dependencies{clock: c, units: units, successors: make(map[Unit]*successor), predecessors: make(map[Unit]*predecessor)}
 	b.directives = directives{units: units, awaiting: make(map[Unit][]controlRequest), holds: make(map[Unit]hold)}
-	b.arrays = arrayTable{clock: c, units: units, ready: &b.ready, byTask: make(map[task.Seq]*activeArray), sizes: make(map[task.Seq]int)}
+	b.arrays = arrayTable{clock: c, units: units, ready: &b.ready, byTask: make(map[task.Seq]*activeArray), sizes: make(map[task.Seq]int), concurrency: make(map[task.Seq]int)}
 	b.recovery = lossRecovery{diedOn: make(map[Unit][]string)}
 	b.unrunnable = unrunnableUnits{classes: &b.classes, maxLost: l.MaxLost}
 	b.retention = retention{clock: c, events: &b.events, units: units, deps: &b.deps, maxAge: l.Retention, maxCount: l.Retain, hasHistory: !l.NoHistory}

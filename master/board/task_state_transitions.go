@@ -130,6 +130,9 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 	b.units.markRead(r, id)
 	if a.Spec.Array != nil {
 		b.arrays.sizes[u.Task] = a.Spec.Array.Count
+		if most := a.Spec.Array.Together; most > 0 {
+			b.arrays.concurrency[u.Task] = most
+		}
 	}
 	if a.Spec.HookOf != "" && a.Spec.RetryOf != "" {
 		b.forgetHookFailure(a.Spec.RetryOf)

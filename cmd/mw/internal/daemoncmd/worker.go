@@ -73,6 +73,7 @@ Examples:
 			&cli.DurationFlag{Name: "time-limit", DefaultText: "the limit of the Slurm or PBS job", Usage: "exit within `D`, and hand back running tasks before that"},
 			&cli.StringFlag{Name: "health-check", Usage: "run the shell command `CMD` periodically, and start no tasks while it fails"},
 			&cli.DurationFlag{Name: "health-interval", Value: 30 * time.Second, Usage: "wait `D` between two health checks"},
+			&cli.StringFlag{Name: "ticket", Usage: "join an autoscaler's pool with `TICKET`; set by \"mw autoscale\""},
 			metricsFlag(),
 			&cli.StringFlag{Name: "traces", Usage: "export spans of tasks that have a TRACEPARENT to the OpenTelemetry collector at `URL`, such as http://127.0.0.1:4318"},
 			daemon.InsecureFlag(),
@@ -124,6 +125,7 @@ func WorkerConfig(c *cli.Context) (worker.Config, error) {
 		RunAsOwner:  c.Bool("run-as-owner"),
 		Version:     cmdline.Version(c),
 		LimitMemory: true,
+		Ticket:      c.String("ticket"),
 		IdleTimeout: c.Duration("idle-timeout"),
 		TimeLimit:   c.Duration("time-limit"),
 
@@ -133,15 +135,10 @@ func WorkerConfig(c *cli.Context) (worker.Config, error) {
 	if err := checkWorkerFlags(c); err != nil {
 		return cfg, err
 	}
-	for _, list := range c.StringSlice("queue") {
-		cfg.Queues = append(cfg.Queues, strings.Split(list, ",")...)
-	}
-	for _, name := range cfg.Queues {
-		if err := task.CheckQueue(name); err != nil {
-			return cfg, cmdline.Usagef(c, "--queue: %v", err)
-		}
-	}
 	var err error
+	if cfg.Queues, err = readQueues(c); err != nil {
+		return cfg, err
+	}
 	if cfg.Labels, err = cmdline.ReadPairs(c, "label"); err != nil {
 		return cfg, err
 	}
@@ -238,6 +235,19 @@ func runWorker(ctx context.Context, signals chan os.Signal, w *worker.Worker, no
 		stop()
 	}()
 	return interrupt.IgnoreCancellation(ctx, w.Run(ctx, drain))
+}
+
+// readQueues parses --queue.
+func readQueues(c *cli.Context) (queues []string, err error) {
+	for _, list := range c.StringSlice("queue") {
+		queues = append(queues, strings.Split(list, ",")...)
+	}
+	for _, name := range queues {
+		if err := task.CheckQueue(name); err != nil {
+			return nil, cmdline.Usagef(c, "--queue: %v", err)
+		}
+	}
+	return queues, nil
 }
 
 // readOffers parses --offer. The gpus result lists the GPU IDs if the flag names them. That result

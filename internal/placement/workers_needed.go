@@ -1,0 +1,55 @@
+package placement
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/task"
+)
+
+// Startable describes the waiting tasks that would start if there were enough workers of one kind.
+type Startable struct {
+	Groups []Group `json:"groups,omitempty"`
+	Unfit  int     `json:"unfit,omitempty"` // ready tasks that such a worker cannot run
+}
+
+// A Group is a number of interchangeable tasks or array elements.
+type Group struct {
+	Queue   string        `json:"queue"`
+	Needs   task.Amounts  `json:"needs,omitempty"` // excluding cluster-wide limits
+	Timeout task.Duration `json:"timeout,omitzero"`
+	Count   int           `json:"count"`
+}
+
+// Slots returns the number of slots that each task of the group occupies.
+func (g Group) Slots() int { return task.Demand{Needs: g.Needs}.Slots() }
+
+// WorkersNeeded returns how many new workers like the template it takes to start all tasks
+// concurrently, but no more than the given maximum. The tasks fill the spare workers first, which are
+// idle or still starting. All workers must be eligible for all groups, apart from their deadlines.
+func WorkersNeeded(groups []Group, spare []task.Registration, template task.Registration, now time.Time, most int) int {
+	groups = slices.Clone(groups)
+	slices.SortStableFunc(groups, func(g, h Group) int { // largest first
+		return cmp.Or(cmp.Compare(h.Slots(), g.Slots()), cmp.Compare(len(h.Needs), len(g.Needs)), cmp.Compare(h.Needs[task.Memory], g.Needs[task.Memory]))
+	})
+	fill := func(w *task.Registration) (placed bool) {
+		free, left := w.Slots, w.Offers
+		for i := range groups {
+			g := &groups[i]
+			for g.Count > 0 && HasTime(w, time.Duration(g.Timeout), now) && Fits(task.Demand{Needs: g.Needs}, free, left) {
+				free, left, placed = free-g.Slots(), left.Less(g.Needs), true
+				g.Count--
+			}
+		}
+		return placed
+	}
+	for i := range spare {
+		fill(&spare[i])
+	}
+	n := 0
+	for n < most && fill(&template) {
+		n++
+	}
+	return n
+}
