@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/internal/seal"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 )
@@ -67,6 +68,11 @@ func (m *Master) campaign(ctx context.Context, s *coordinator.Session) error {
 	defer cancel()
 	if err := s.EnsureTree(ctx); err != nil {
 		return err
+	}
+	if m.cfg.Coordinator.Identities != nil { // Without access files, the first client creates the key.
+		if _, err := seal.EnsureEnvironmentKey(ctx, s); err != nil && ctx.Err() == nil {
+			m.log.Warn().Err(err).Msg("cannot create the environment key")
+		}
 	}
 	if m.cfg.DefaultStore != "" {
 		if err := c.blobs.UseDefault(ctx, m.cfg.DefaultStore); err != nil && ctx.Err() == nil {

@@ -365,7 +365,11 @@ func (o *Outlook) freeCapacity(w Worker) task.Amounts {
 // shortfall returns the task's requirements that exceed the worker's free capacity.
 func (o *Outlook) shortfall(w Worker) task.Amounts {
 	left := o.freeCapacity(w)
-	return placement.Shortfall(o.demand(), int(left[task.CPUs]), left)
+	short := placement.Shortfall(o.demand(), int(left[task.CPUs]), left)
+	if o.Task.Spec.Exclusive && left[task.CPUs] < int64(w.Slots) {
+		short[task.CPUs] = int64(w.Slots)
+	}
+	return short
 }
 
 // capacityReasons explains which required resources are in use on the given suitable workers. It

@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/lease"
 	"github.com/mwqueue/mw/internal/owners"
 	"github.com/mwqueue/mw/internal/secret"
+	"github.com/mwqueue/mw/internal/signals"
 )
 
 // Words returns the capabilities of this version of mw: the values that it supports in
@@ -19,6 +20,7 @@ import (
 // If a new spec field must not be ignored by older versions, it needs a new capability.
 func Words() []string {
 	return []string{"requires", wordStdin, wordQueue, wordAfter, wordRetry, wordOnce, wordExpire, wordHeld, wordNeeds, wordAt, wordHooks, wordHeldWith, WordDrain, WordSchedule, WordArray, bulk.Capability, backlog.Capability,
+		wordEncryptedEnv, wordConstraint, signals.Capability,
 		wordImage, wordGPUShares, wordInputs, wordShell, secret.Capability, WordAfterRetries, cronsyntax.Capability, owners.Capability, lease.Capability, WordWorkflow, wordMaxMemory,
 		ControlEdit, wordDebounce, keylimit.Capability}
 }
@@ -36,6 +38,9 @@ const (
 	wordHooks  = "hooks"
 
 	wordHeldWith = "held_with"
+
+	wordEncryptedEnv = "encrypted_env"
+	wordConstraint   = "constraint" // also covers exclusive tasks
 
 	// WordArray is the capability to run arrays.
 	WordArray = "array"
@@ -78,6 +83,9 @@ func (s Spec) WithRequires() Spec {
 		{wordAt, s.Delay > 0 || !s.At.IsZero()},
 		{wordHooks, s.OnSuccess != nil || s.OnFailure != nil},
 		{secret.Capability, s.usesSecrets()},
+		{wordEncryptedEnv, s.EncryptedEnv != ""},
+		{wordConstraint, s.Constraint != "" || s.Exclusive},
+		{signals.Capability, s.Signal != nil},
 		{WordArray, s.Array != nil},
 		{WordWorkflow, s.needsWorkflows()},
 		{wordHeldWith, s.HeldWith != "" || s.Control == ControlStart},

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/mwqueue/mw/internal/constraint"
 	"github.com/mwqueue/mw/internal/keylimit"
 )
 
@@ -113,17 +114,24 @@ type Demand struct {
 	On      map[string]string `json:"on,omitempty"`      // required labels
 	Needs   Amounts           `json:"needs,omitempty"`   // resources that the task holds while it runs
 	Image   string            `json:"image,omitempty"`   // format of the container image, if any: "oci" or "sif"
+
+	Constraint string `json:"constraint,omitempty"` // see [Spec].Constraint
+	Exclusive  bool   `json:"exclusive,omitempty"`  // the task occupies all slots of its worker
 }
 
 // Demand returns the task's requirements for a worker. They do not include the queue or
 // [Spec.Requires], which the worker must also satisfy.
 func (s Spec) Demand() Demand {
-	return Demand{Handler: s.Handler, Image: imageFormat(s.Image), On: s.On, Needs: s.Needs}
+	d := Demand{Handler: s.Handler, Image: imageFormat(s.Image), On: s.On, Needs: s.Needs, Constraint: s.Constraint, Exclusive: s.Exclusive}
+	if d.Exclusive && len(d.Needs) == 0 { // A task without resources could be prefetched to a busy worker.
+		d.Needs = Amounts{CPUs: 1}
+	}
+	return d
 }
 
 // Key returns a canonical encoding of d for use as a map key. It is empty for the zero Demand.
 func (d Demand) Key() string {
-	if d.Handler == "" && d.Image == "" && len(d.On)+len(d.Needs) == 0 {
+	if d.Handler == "" && d.Image == "" && len(d.On)+len(d.Needs)+len(d.Constraint) == 0 && !d.Exclusive {
 		return ""
 	}
 	key := strconv.AppendQuote(make([]byte, 0, 64), d.Handler)
@@ -135,6 +143,9 @@ func (d Demand) Key() string {
 	for _, name := range sortedNames(d.Needs) {
 		key = strconv.AppendQuote(append(key, ' '), name)
 		key = strconv.AppendInt(append(key, ':'), d.Needs[name], 10)
+	}
+	if d.Constraint != "" || d.Exclusive {
+		key = strconv.AppendBool(strconv.AppendQuote(append(key, '?'), d.Constraint), d.Exclusive)
 	}
 	return string(key)
 }
@@ -165,6 +176,9 @@ func (d Demand) MetBy(r *Registration) bool {
 			return false
 		}
 	}
+	if d.Constraint != "" && !constraint.Matches(d.Constraint, constraint.Worker{Name: r.Name, Host: r.Host, Labels: r.Labels}) {
+		return false
+	}
 	return d.Slots() <= max(r.Slots, 1) && r.Offers.Covers(d.Needs)
 }
 
@@ -193,6 +207,13 @@ func (d Demand) Missing(workers []Registration) string {
 	for _, label := range sortedNames(d.On) {
 		text := fmt.Sprintf("label %.60s=%.60s", label, d.On[label])
 		if one := (Demand{Handler: d.Handler, On: map[string]string{label: d.On[label]}}); !one.metByAny(workers) {
+			return "no worker has " + text
+		}
+		all = append(all, text)
+	}
+	if d.Constraint != "" {
+		text := fmt.Sprintf("labels that match %.200s", d.Constraint)
+		if one := (Demand{Handler: d.Handler, Constraint: d.Constraint}); !one.metByAny(workers) {
 			return "no worker has " + text
 		}
 		all = append(all, text)
@@ -231,6 +252,9 @@ func (d Demand) metByAny(workers []Registration) bool {
 func (s Spec) validateNeeds() error {
 	if _, ok := s.On[""]; ok {
 		return errors.New(`task: spec: a worker label in "on" has no name`)
+	}
+	if err := constraint.Check(s.Constraint); err != nil {
+		return fmt.Errorf("task: spec: %w", err)
 	}
 	if len(s.On) > maxNeeds {
 		return fmt.Errorf(`task: spec: the task selects %d worker labels ("on"), but at most %d are allowed`, len(s.On), maxNeeds)

@@ -110,7 +110,7 @@ var accessTable = []struct {
 	{SchedulePath("*"), Access{Read: RoleViewer, Write: RoleClient}},
 
 	{AssignPath, Access{Read: RoleViewer, Write: RoleMaster, Create: RoleWorker, Delete: RoleWorker}},
-	{AssignmentsPath("*"), Access{Read: RoleViewer, Write: RoleClient, Create: RoleMaster, Delete: RoleWorker}}, // clients drain workers
+	{AssignmentsPath("*"), Access{Read: RoleViewer, Write: RoleClient, Create: RoleMaster, Delete: RoleWorker}}, // clients drain workers and request signals
 	{AssignmentPath("*", "*"), Access{Read: RoleViewer, Write: RoleWorker}},
 
 	{HistoryPath, Access{Read: RoleViewer, Write: RoleMaster, Create: RoleMaster, Delete: RoleMaster}},
@@ -139,6 +139,8 @@ var accessTable = []struct {
 	{secret.Dir("*"), Access{Read: RoleWorker, Create: RoleMaster, Delete: RoleMaster}},
 	{secret.Path("*", "*"), Access{Read: RoleWorker, Write: RoleMaster}},
 	{secret.KeyPath, Access{Read: RoleWorker}},
+	{secret.EnvironmentKeyPath, Access{Read: RoleViewer}},
+	{secret.PrivateEnvironmentKeyPath, Access{Read: RoleWorker}},
 
 	// Only masters may change the store, because it receives the output of every task.
 	{blobstorePath, Access{Read: RoleViewer, Write: RoleMaster, Create: RoleMaster, Delete: RoleMaster}},

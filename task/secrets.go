@@ -2,6 +2,7 @@ package task
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 
 	"github.com/mwqueue/mw/internal/secret"
@@ -13,7 +14,16 @@ func (s *Spec) usesSecrets() bool {
 	return s != nil && (len(s.Secrets) > 0 || s.OnSuccess.usesSecrets() || s.OnFailure.usesSecrets())
 }
 
+// MaxEncryptedEnv is the maximum length of [Spec].EncryptedEnv, in bytes.
+const MaxEncryptedEnv = 256 << 10
+
 func (s Spec) validateSecrets() error {
+	switch {
+	case len(s.EncryptedEnv) > MaxEncryptedEnv:
+		return fmt.Errorf("task: spec: encrypted_env has %d bytes, but at most %d are allowed", len(s.EncryptedEnv), MaxEncryptedEnv)
+	case s.EncryptedEnv != "" && len(s.Argv) == 0 && s.Shell == "":
+		return errors.New("task: spec: encrypted_env is only allowed for commands")
+	}
 	if len(s.Secrets) > secret.MaxPerTask {
 		return fmt.Errorf("task: spec: the task has %d secrets, but at most %d are allowed", len(s.Secrets), secret.MaxPerTask)
 	}

@@ -53,6 +53,10 @@ type Spec struct {
 	// before each attempt, and masks them in the attempt's output, result, progress and error.
 	Secrets map[string]string `json:"secrets,omitempty"`
 
+	// EncryptedEnv holds environment variables that only workers can read. It is valid only for the
+	// owner and the command with which it was submitted. Env and Secrets override its variables.
+	EncryptedEnv string `json:"encrypted_env,omitempty"`
+
 	// Inputs refers to files, stdin and arguments in the cluster's blob store.
 	Inputs *Inputs `json:"inputs,omitempty"`
 
@@ -81,6 +85,13 @@ type Spec struct {
 	// configured labels, every worker has the labels "arch" and "os", with Go's GOARCH and GOOS
 	// values.
 	On map[string]string `json:"on,omitempty"`
+
+	// Constraint is a boolean expression over a worker's labels and name, such as
+	// "(a100|h100)&!node=w3". A worker must satisfy both On and Constraint.
+	Constraint string `json:"constraint,omitempty"`
+
+	// Exclusive makes the task run on an otherwise idle worker.
+	Exclusive bool `json:"exclusive,omitempty"`
 
 	// Needs lists the resources that the task holds while it runs, such as [Memory] or a license.
 	// [CPUs] is a number of worker slots. For [GPUs], the worker passes the assigned device numbers
@@ -133,6 +144,9 @@ type Spec struct {
 	// Grace is the time between SIGTERM and SIGKILL when the command is stopped, at most
 	// [MaxGrace]. Default: the worker's setting.
 	Grace Duration `json:"grace,omitzero"`
+
+	// Signal, if set, is sent to the command before it reaches Timeout or Expire.
+	Signal *Signal `json:"signal,omitempty"`
 
 	// Array, if set, makes the task a job array that runs once per element.
 	Array *Array `json:"array,omitempty"`
@@ -273,6 +287,7 @@ func (s Spec) Encode() []byte {
 // Name, Owner and Seal.
 func (s *Spec) isSimple() bool {
 	return s.Workflow == nil && s.StepOf == "" && s.Step == "" && s.ScheduledAt.IsZero() &&
+		s.EncryptedEnv == "" && s.Constraint == "" && !s.Exclusive && s.Signal == nil &&
 		s.Edited == nil && s.Debounce == nil &&
 		s.Inputs == nil && s.Interpreter == "" && s.Image == "" && s.PathPrefix == "" && s.Secrets == nil &&
 		!s.Unique && s.KeyFor == 0 && s.Env == nil && s.Dir == "" && s.Stdin == nil && s.Timeout == 0 && s.Priority == 0 &&
@@ -325,7 +340,7 @@ func (s Spec) Validate() error {
 			return fmt.Errorf("task: spec: %w", err)
 		}
 	}
-	if err := cmp.Or(s.validateOwner(), s.validateInputs(), s.validateInterpreter(), s.validateImage(), s.validateGPUShare(), s.validateEnv(), s.validateSecrets(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray(), s.validateWorkflow(), s.validateMaxMemory(), s.validateDebounce()); err != nil {
+	if err := cmp.Or(s.validateOwner(), s.validateInputs(), s.validateInterpreter(), s.validateImage(), s.validateGPUShare(), s.validateEnv(), s.validateSecrets(), s.validateSignal(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray(), s.validateWorkflow(), s.validateMaxMemory(), s.validateDebounce()); err != nil {
 		return err
 	}
 	return s.validateText()
@@ -367,7 +382,7 @@ func (s Spec) validateEnv() error {
 
 // validateText applies [checkText] to the spec's strings.
 func (s Spec) validateText() error {
-	for _, texts := range [...][]string{{s.Key, s.Shell, s.Handler, s.Name, s.Dir, s.Control, string(s.Task), s.Schedule, s.Step}, s.Argv, s.Requires} {
+	for _, texts := range [...][]string{{s.Key, s.Shell, s.Handler, s.Name, s.Dir, s.Control, string(s.Task), s.Schedule, s.Step, s.Constraint, s.EncryptedEnv}, s.Argv, s.Requires} {
 		for _, text := range texts {
 			if err := checkText(text); err != nil {
 				return err

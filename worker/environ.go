@@ -19,8 +19,8 @@ import (
 // defaultPath is the PATH of commands if the worker's environment has none.
 const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-// environ returns a command's sorted environment. The spec's variables and secrets override base,
-// and these variables override all others:
+// environ returns a command's sorted environment. The spec's encrypted variables, plain variables and
+// secrets override base, in this order, and these variables override all others:
 //
 //	MW_TASK_ID   the task ID
 //	MW_ATTEMPT   the attempt number, starting at 1
@@ -47,7 +47,10 @@ func environ(base []string, a *attempt, dir string, deadline time.Time) []string
 			env = append(env, entry)
 		}
 	}
-	env = appendThreadVariables(env, &a.spec)
+	if lookupEnv(a.exported, openMPThreads) == "" {
+		env = appendThreadVariables(env, &a.spec)
+	}
+	env = append(env, a.exported...)
 	env = appendVariables(appendVariables(env, a.spec.Env), a.secrets)
 	if a.trace != nil {
 		env = append(env, "TRACEPARENT="+a.trace.Traceparent())

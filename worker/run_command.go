@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -98,7 +99,7 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 	if err != nil {
 		return launchFailure(context.Cause(ctx), err)
 	}
-	end, cause := cmd.Wait(ctx, w.grace(a))
+	end, cause := w.commands.wait(ctx, a, cmd, w.grace(a), deadline)
 	outOfMemory := group.Exceeded()
 	if outOfMemory {
 		end = execErrorAsKill(end)
@@ -238,6 +239,9 @@ func (w *Worker) guardRequest(a *attempt, dir string, deadline time.Time) (guard
 	if a.spec.HookOf != "" {
 		base = slices.Concat(base, w.cfg.HookEnv)
 	}
+	if a.spec.Exclusive {
+		base = append(slices.Clip(base), "MW_CPUS="+strconv.Itoa(w.cfg.Slots))
+	}
 	env := environ(base, a, dir, deadline)
 	var path string
 	var argv []string
@@ -285,7 +289,9 @@ func commandRecord(e guard.End, cause error, charged bool) task.Attempt {
 	case e.Revoked:
 		r.Outcome = task.OutcomeInterrupted
 	case cause != nil:
-		r.Outcome = outcomeOf(cause)
+		if r.Outcome = outcomeOf(cause); cause == errRequeued {
+			r.Warning = cause.Error()
+		}
 	case r.Exit == 0:
 		r.Outcome = task.OutcomeDone
 	default:

@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/internal/mask"
 	"github.com/mwqueue/mw/internal/seal"
+	"github.com/mwqueue/mw/internal/secret"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -19,6 +21,8 @@ type grant struct {
 	secrets map[string]string // the values, by environment variable
 	mask    *mask.Masker      // masks those values; nil if there are none
 	user    *commandUser      // nil for an attempt that does not start a command
+
+	exported []string // the entries of the spec's encrypted environment
 }
 
 // A refusal is the reason why a task does not get the secrets or the account that it needs.
@@ -28,7 +32,7 @@ type refusal = attempts.Refusal
 // An error means that this worker could not decide.
 func (w *Worker) authorize(ctx context.Context, a *attempt) error {
 	a.user = &w.users.fixed
-	if a.fault != nil || len(a.spec.Secrets) == 0 && !w.cfg.RunAsOwner {
+	if a.fault != nil || len(a.spec.Secrets)+len(a.spec.EncryptedEnv) == 0 && !w.cfg.RunAsOwner {
 		return nil
 	}
 	for pause := (coordinator.Backoff{First: minBackoff, Most: maxBackoff}); ; {
@@ -38,6 +42,9 @@ func (w *Worker) authorize(ctx context.Context, a *attempt) error {
 		}
 		if err == nil {
 			err = a.readSecrets(ctx)
+		}
+		if err == nil {
+			err = a.decryptEnvironment(ctx)
 		}
 		if _, refused := errors.AsType[refusal](err); refused {
 			a.fault = err
@@ -64,6 +71,21 @@ func (a *attempt) readSecrets(ctx context.Context) error {
 	}
 	a.secrets = values
 	a.mask = mask.New(a.secretValues())
+	return nil
+}
+
+// decryptEnvironment sets a.exported.
+func (a *attempt) decryptEnvironment(ctx context.Context) error {
+	if a.spec.EncryptedEnv == "" {
+		return nil
+	}
+	key, _, err := a.session.Get(ctx, secret.PrivateEnvironmentKeyPath)
+	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+		return fmt.Errorf("read the environment key: %w", err)
+	}
+	if a.exported, err = seal.DecryptEnvironment(key, a.spec); err != nil {
+		return refusal{Err: err}
+	}
 	return nil
 }
 

@@ -81,6 +81,9 @@ type instance struct {
 
 	drainZxid int64 // Mzxid of /assign/<instance> when its drain request was last read
 
+	signalsPending chan struct{} // wakes the signalServer; buffered for one value
+	hadSignals     bool          // /assign/<instance> held signal requests when it was last read
+
 	stopped bool      // the worker was stopped, so it does not wait for clients to read output
 	idle    time.Time // when a draining instance finished its work; zero until then
 }
@@ -96,6 +99,7 @@ func (w *Worker) serve(ctx context.Context, drain <-chan struct{}, s *coordinato
 		slots: newSlots(w.cfg.Slots, w.busy), inherited: w.busy, runs: make(map[*assignment]context.CancelCauseFunc),
 		toRead: newInbox[*pendingRead](), found: newInbox[*pendingRead](), reports: make(chan batchResult, maxBatchesInFlight),
 		updates: make(chan error, 1), values: turns.NewValues(), gone: make(chan *turns.Turn),
+		signalsPending: make(chan struct{}, 1),
 	}
 	i.slots.gpus, i.updater.written.condition = w.gpus, w.healthTracker.condition()
 	i.log = w.cfg.Log.With().Str("worker", i.name).Logger()
@@ -121,6 +125,9 @@ func (w *Worker) serve(ctx context.Context, drain <-chan struct{}, s *coordinato
 	i.log.Info().Stringer("peer", s.ServerAddr()).Str("addr", w.advertised).Int("slots", w.cfg.Slots).Msg("worker joined")
 	wg.Go(func() { i.watchRegistration(live, end) })
 	wg.Go(func() { i.watchRemovals(live) })
+	wg.Go(func() {
+		(&signalServer{s: s, instance: i.name, commands: &w.commands, log: i.log}).run(live, i.signalsPending)
+	})
 	w.blobs.session.Store(s)
 	wg.Go(func() { w.blobs.serve(live, s) })
 	wg.Go(func() { i.watchTicket(live) })
@@ -195,7 +202,9 @@ func (i *instance) loop(live, stop context.Context, drain <-chan struct{}) error
 				drains = nil // the live context is done
 			} else if d.Exists && d.Stat.Mzxid != i.drainZxid {
 				i.drainZxid = d.Stat.Mzxid
-				evict = i.handleDrain(d.Bytes)
+				if drain, isNew := i.handleRecord(d.Bytes); isNew {
+					evict = i.handleDrain(drain)
+				}
 			}
 		case <-evict:
 			i.evictTasks()

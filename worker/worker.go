@@ -54,6 +54,7 @@ type Worker struct {
 	progress *progress.Board
 	users    *userTable
 	sealKey  seal.KeyCache
+	commands commandTable
 	handling atomic.Int32 // number of running array units that use a Go handler
 
 	lifetime      lifetime

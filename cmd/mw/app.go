@@ -46,6 +46,8 @@ func builders() []builder {
 		{"retry", taskcmd.RetryCommand},
 		{"resume", taskcmd.ResumeCommand},
 		{"edit", taskcmd.EditCommand},
+		{"signal", taskcmd.SignalCommand},
+		{"requeue", taskcmd.RequeueCommand},
 		{"hold", taskcmd.HoldCommand},
 		{"release", taskcmd.ReleaseCommand},
 		{"rm", taskcmd.RemoveCommand},

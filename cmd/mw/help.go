@@ -78,7 +78,7 @@ func grouped(flags []cli.Flag) (groups []flagGroup) {
 var commandThemes = []struct{ title, names string }{
 	{"Run commands", "submit each cron lock"},
 	{"Inspect tasks", "ps top status explain graph events wait logs results files"},
-	{"Control tasks", "cancel retry resume edit hold release"},
+	{"Control tasks", "cancel retry resume edit signal requeue hold release"},
 	{"Manage workers, queues and limits", "workers drain undrain queue limit store secret"},
 	{"Run a cluster", "dev server master worker autoscale access"},
 	{"Share a cluster", "token login logout owner audit"},

@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/signals"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -110,6 +111,8 @@ var sentinels = []struct {
 	{"not_a_workflow", http.StatusConflict, submit.ErrNoWorkflow},
 	{"succeeded", http.StatusConflict, submit.ErrSucceeded},
 	{"not_started", http.StatusConflict, submit.ErrNotStarted},
+	{"not_running", http.StatusConflict, signals.ErrNotRunning},
+	{"signal_refused", http.StatusConflict, signals.ErrRefused},
 	{"would_skip", http.StatusConflict, ops.ErrWouldSkip},
 	{"not_retryable", http.StatusConflict, submit.ErrNotAgain},
 	{"unsupported", http.StatusConflict, submit.ErrNotUnderstood},

@@ -27,7 +27,16 @@ var (
 		Name: "removeSharedSecret", Method: "DELETE", Path: "/v1/shared-secrets/{name}", Role: auth.Admin, Once: true,
 		Summary: "Remove a shared secret",
 	}
+	GetEnvironmentKey = Call[None, EnvironmentKey]{
+		Name: "getEnvironmentKey", Method: "GET", Path: "/v1/environment-key", Role: auth.User,
+		Summary: "Get the public key that encrypts the field encrypted_env of a spec",
+	}
 )
+
+// An EnvironmentKey is the cluster's public key for encrypted environments.
+type EnvironmentKey struct {
+	PublicKey []byte `json:"public_key" doc:"An X25519 key."`
+}
 
 // Secrets lists secrets.
 type Secrets struct {

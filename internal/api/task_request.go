@@ -57,6 +57,10 @@ type TaskRequest struct {
 	Need   map[string]Text `json:"need,omitempty" doc:"Units of worker resources, concurrency limits and rate limits."`
 	On     map[string]Text `json:"on,omitempty" doc:"Labels that the worker must have."`
 
+	Constraint string `json:"constraint,omitempty" doc:"An expression that the worker's labels must satisfy, such as (a100|h100)&!node=w3."`
+	Exclusive  bool   `json:"exclusive,omitempty" doc:"Run on an otherwise idle worker."`
+	Signal     string `json:"signal,omitempty" doc:"A signal to send before the time limit, such as USR1@90."`
+
 	At         time.Time `json:"at,omitzero" doc:"The earliest start time."`
 	In         Duration  `json:"in,omitempty" doc:"The delay before the start."`
 	Timeout    Duration  `json:"timeout,omitempty" doc:"The time limit of each attempt."`
@@ -85,6 +89,13 @@ func (r TaskRequest) Spec() (spec task.Spec, elements submit.Elements, err error
 		At: r.At, Delay: task.Duration(r.In), Timeout: task.Duration(r.Timeout), Expire: task.Duration(r.Expire), Grace: task.Duration(r.Grace),
 		Retries: r.Retries, RetryOn: splitCommas(r.RetryOn), FailOn: splitCommas(r.FailOn), AtMostOnce: r.AtMostOnce,
 		OnFailure: r.hook(r.OnFailure), OnSuccess: r.hook(r.OnSuccess),
+	}
+	spec.Constraint, spec.Exclusive = r.Constraint, r.Exclusive
+	if r.Signal != "" {
+		spec.Signal = new(task.Signal)
+		if *spec.Signal, err = task.ParseSignal(r.Signal); err != nil {
+			return spec, elements, fmt.Errorf("signal: %w", err)
+		}
 	}
 	if r.InheritFiles {
 		spec.Inputs = &task.Inputs{Inherit: true}

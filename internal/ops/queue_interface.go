@@ -69,10 +69,11 @@ type Inspector interface {
 	Events(ctx context.Context, since submit.Cursor, follow bool) iter.Seq2[submit.Event, error]
 }
 
-// A Controller cancels, holds, releases, edits, removes, retries and resumes tasks.
+// A Controller cancels, signals, holds, releases, edits, removes, retries and resumes tasks.
 type Controller interface {
 	Control(ctx context.Context, action Action, targets Targets, report func(task.ID, error)) error
 	Edit(ctx context.Context, targets Targets, e task.Edit, report func(task.ID, error)) error
+	Signal(ctx context.Context, id task.ID, r SignalRequest) (reached int, err error)
 	RequestCancel(ctx context.Context, ref Ref) (request Ref, err error)
 	AwaitCancel(ctx context.Context, ref, request Ref) error
 	Resume(ctx context.Context, id task.ID, changes retries.Changes) ([]Rerun, error)

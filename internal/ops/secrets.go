@@ -5,8 +5,10 @@ import (
 	"context"
 
 	"github.com/mwqueue/mw/internal/caller"
+	"github.com/mwqueue/mw/internal/seal"
 	"github.com/mwqueue/mw/internal/secret"
 	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
 )
 
 // Secrets manages secrets. No method returns a value.
@@ -14,6 +16,22 @@ type Secrets interface {
 	Secrets(ctx context.Context) ([]submit.Secret, error)
 	SetSecret(ctx context.Context, name, value string, shared bool) error
 	RemoveSecret(ctx context.Context, name string, shared bool) error
+	EnvironmentKey(ctx context.Context) (publicKey []byte, err error)
+}
+
+// WithEnvironment returns the spec with the given NAME=VALUE entries as its encrypted environment. The
+// spec must be final, and must be submitted by the same caller. The entries do not leave this process.
+func WithEnvironment(ctx context.Context, q Secrets, spec task.Spec, entries []string) (task.Spec, error) {
+	if len(entries) == 0 {
+		return spec, nil
+	}
+	key, err := q.EnvironmentKey(ctx)
+	if err != nil {
+		return spec, err
+	}
+	spec.Owner = cmp.Or(spec.Owner, caller.From(ctx).Name)
+	spec.EncryptedEnv, err = seal.EncryptEnvironment(key, spec, entries)
+	return spec, err
 }
 
 // SetSecret creates or replaces a secret. The secret is private to a verified caller unless shared

@@ -39,6 +39,7 @@ type Usage struct {
 	Slots     int          // occupied slots; may exceed the worker's slots because of prefetching
 	Left      task.Amounts // unclaimed resources; read-only, because it may alias the worker's Offers map
 	MultiSlot bool         // at least one task occupies several slots
+	Exclusive bool         // an exclusive task occupies all slots
 }
 
 // NewUsage returns the usage of a worker with n assigned tasks, counting one slot for each.
@@ -49,7 +50,8 @@ func NewUsage(w *task.Registration, n int) Usage { return Usage{Slots: n, Left: 
 func (u *Usage) AddNeeds(d task.Demand) {
 	if len(d.Needs) > 0 {
 		u.Slots += d.Slots() - 1
-		u.MultiSlot = u.MultiSlot || d.Slots() > 1
+		u.MultiSlot = u.MultiSlot || d.Slots() > 1 || d.Exclusive
+		u.Exclusive = u.Exclusive || d.Exclusive
 		u.Left = u.Left.Less(d.Needs)
 	}
 }
@@ -63,7 +65,12 @@ func (u *Usage) AddStopping(n int) {
 }
 
 // FreeSlots returns the number of the worker's slots that are not occupied.
-func (u Usage) FreeSlots(w *task.Registration) int { return max(0, w.Slots-u.Slots) }
+func (u Usage) FreeSlots(w *task.Registration) int {
+	if u.Exclusive {
+		return 0
+	}
+	return max(0, w.Slots-u.Slots)
+}
 
 // Fits reports whether a task with demand d can start in the given free slots and resources.
 func Fits(d task.Demand, freeSlots int, left task.Amounts) bool {

@@ -100,11 +100,7 @@ func measure(proc string, root int, peak int64) (u Usage) {
 		own := parseStat(stat)
 		resident[dir] = own.Memory
 		u.CPU, u.Memory = u.CPU+own.CPU, u.Memory+own.Memory
-		threads, _ := os.ReadDir(dir + "/task")
-		for _, t := range threads {
-			children, _ := os.ReadFile(dir + "/task/" + t.Name() + "/children")
-			todo = append(todo, strings.Fields(string(children))...)
-		}
+		todo = append(todo, childrenOf(dir)...)
 	}
 	if len(resident) == 1 || u.Memory <= peak {
 		return u

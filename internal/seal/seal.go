@@ -1,4 +1,4 @@
-// Package seal proves that a task was submitted by its owner.
+// Package seal proves that a task was submitted by its owner, and encrypts a task's environment.
 //
 // Any client that can write to ZooKeeper can put any owner into a spec. When a master accepts a
 // task from a token's user, it therefore adds a seal: an HMAC over the owner and all fields that
@@ -160,6 +160,7 @@ func covered(s task.Spec) task.Spec {
 	s.Edited, s.Debounce = nil, nil
 	s.StepOf, s.Step, s.ScheduledAt = "", "", time.Time{}
 	s.Priority, s.Queue, s.On, s.Needs, s.Held, s.HeldWith = 0, "", nil, nil, false, ""
+	s.Constraint, s.Exclusive = "", false
 	s.At, s.Delay, s.Expire, s.Timeout, s.Grace, s.MaxMemory = time.Time{}, 0, 0, 0, 0, 0
 	s.Retries, s.Backoff, s.RetryOn, s.FailOn, s.AtMostOnce = 0, task.Backoff{}, nil, nil, false
 	if s.Array != nil {

@@ -21,6 +21,10 @@ const (
 	SharedPath  = "/secrets"
 	PrivatePath = "/private-secrets" // has one child per owner
 	KeyPath     = "/seal-key"        // the key of package seal
+
+	// The key pair for encrypted environments.
+	EnvironmentKeyPath        = "/env-key"
+	PrivateEnvironmentKeyPath = "/env-private-key"
 )
 
 // Limits.

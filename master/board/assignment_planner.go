@@ -127,7 +127,7 @@ func (p *planner) assignWaiting() {
 // prefetched units kept taking every slot. Multi-slot units are protected by a [reservation]
 // instead.
 func (p *planner) stopPrefetchFor(of *class) {
-	if len(of.demand.Needs) == 0 || of.demand.Slots() > 1 {
+	if len(of.demand.Needs) == 0 || of.demand.Slots() > 1 || of.demand.Exclusive {
 		return
 	}
 	for i := range p.capacities {

@@ -126,7 +126,7 @@ func (t *classTable) intern(s task.Spec, declinedBy ...string) (id classID, ok b
 	default:
 		return unread, false
 	}
-	t.hasNeeds = t.hasNeeds || len(s.Needs) > 0
+	t.hasNeeds = t.hasNeeds || len(s.Needs) > 0 || s.Exclusive
 	t.hasExclusions = t.hasExclusions || k.excluded != ""
 	t.ids[k] = id
 	*t.all[id] = class{classKey: k, clock: t.queues.clock, queue: t.queues.get(k.queueName), fullDemand: s.Demand(), requires: s.Requires, unsupported: s.Unknown(t.supported)}

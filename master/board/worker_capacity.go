@@ -31,6 +31,9 @@ func (c *capacity) isAvailable() bool { return c.free > 0 || c.prefetch > 0 }
 // take deducts one unit of the class, using free slots before prefetch capacity.
 func (c *capacity) take(of *class) {
 	slots := of.demand.Slots()
+	if of.demand.Exclusive {
+		slots, c.prefetch = max(slots, c.free), 0
+	}
 	c.load += slots
 	if c.free > 0 {
 		c.free = max(0, c.free-slots)
@@ -46,6 +49,9 @@ func (c *capacity) take(of *class) {
 // hasRoom reports whether a unit of the class fits. Units that need resources are never prefetched,
 // because they would hold the resources while waiting for a slot.
 func (c *capacity) hasRoom(of *class) bool {
+	if of.demand.Exclusive && c.load > 0 && !c.assumeEmpty {
+		return false
+	}
 	if c.reserved != nil && c.reserved != of && !of.hasLowerUsage(c.reserved) {
 		return c.hasRoomBeside(c.reserved.demand, of.demand)
 	}
@@ -58,6 +64,9 @@ func (c *capacity) hasRoom(of *class) bool {
 // hasRoomBeside reports whether the second demand fits on the worker while capacity for the first,
 // reserved demand is kept free.
 func (c *capacity) hasRoomBeside(reserved, other task.Demand) bool {
+	if reserved.Exclusive || other.Exclusive {
+		return false
+	}
 	slots := reserved.Slots()
 	if !c.left.Covers(reserved.Needs) {
 		slots-- // Reserve one slot less: the task that frees the missing resources will also free a slot.

@@ -296,7 +296,7 @@ type Command struct {
 // process group, and SIGKILL after the grace period. The cause result is the context's cause in
 // that case, and nil if the command exited by itself.
 func (c *Command) Wait(ctx context.Context, grace time.Duration) (e End, cause error) {
-	sampler := procusage.Start(c.processID)
+	sampler := procusage.Start(c.PID)
 	defer func() { e.Usage = e.Usage.Max(sampler.Stop()) }()
 	select {
 	case e := <-c.ended:
@@ -329,8 +329,8 @@ func (c *Command) Wait(ctx context.Context, grace time.Duration) (e End, cause e
 	}
 }
 
-// processID returns the command's PID, or 0 if the guard has not reported it.
-func (c *Command) processID() int {
+// PID returns the command's process ID, or 0 if the guard has not reported it.
+func (c *Command) PID() int {
 	c.link.mu.Lock()
 	defer c.link.mu.Unlock()
 	return c.pid

@@ -30,3 +30,9 @@ func (c *Client) RemoveSecret(ctx context.Context, name string, shared bool) err
 	}
 	return do(ctx, c, route, api.Name{Name: name})
 }
+
+// EnvironmentKey implements [ops.Secrets].
+func (c *Client) EnvironmentKey(ctx context.Context) ([]byte, error) {
+	out, err := call(ctx, c, api.GetEnvironmentKey, api.None{})
+	return out.PublicKey, err
+}

@@ -22,6 +22,10 @@ func (s *Server) routeControl() {
 	handle(s, api.RetryTask, func(c *call, ctx context.Context, in api.TaskPath) (ops.Ref, error) {
 		return ops.RetryOne(ctx, c.queue, in.ID)
 	})
+	handle(s, api.SignalTask, func(c *call, ctx context.Context, in api.SignalQuery) (api.Count, error) {
+		reached, err := c.queue.Signal(ctx, in.ID, in.Body)
+		return api.Count{Count: reached}, err
+	})
 	handleStream(s, api.ControlTasks, (*call).controlTasks)
 	s.routeEdit()
 	handleStream(s, api.RetryTasks, (*call).retryTasks)

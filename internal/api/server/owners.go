@@ -37,6 +37,9 @@ var specFields = map[string]fieldRule{
 	"at": settable | public, "delay": settable | public, "at_most_once": settable | public,
 	"retries": settable | public, "backoff": settable | public, "retry_on": settable | public, "fail_on": settable | public,
 	"after": settable | public, "array": settable | public, "singleton": settable | public,
+	"constraint": settable | public, "exclusive": settable | public, "signal": settable | public,
+	"encrypted_env": settable, // It decrypts only for the owner and the command that it was made for.
+
 	"on_success": settable, "on_failure": settable,
 	"workflow": settable | public, // Its content is private; see publicSpec.
 	"owner":    settable | public, // Submitting overwrites the owner.

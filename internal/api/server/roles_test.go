@@ -52,6 +52,7 @@ var samples = map[string]sample{
 	"countRunning":        {body: `{"ids":["ID"]}`},
 	"waitTasks":           {body: `{"ids":["ID"]}`},
 	"getProgress":         {target: "running"},
+	"signalTask":          {target: "running", body: `{"signal":"CONT"}`},
 	"cancelTask":          {target: "new held"},
 	"holdTask":            {target: "new held"},
 	"releaseTask":         {target: "new held"},

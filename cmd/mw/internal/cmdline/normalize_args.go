@@ -65,7 +65,7 @@ func NormalizeArgs(app *cli.App, argv []string) []string {
 
 // idCommands lists the commands whose only arguments are task IDs, names or URLs. These never look
 // like a flag, so flags may appear anywhere.
-var idCommands = []string{"status", "explain", "wait", "logs", "results", "result", "cancel", "retry", "resume", "hold", "release", "token", "secret", "login"}
+var idCommands = []string{"status", "explain", "wait", "logs", "results", "result", "cancel", "retry", "resume", "signal", "requeue", "hold", "release", "token", "secret", "login"}
 
 // SplitShortFlags splits combined short flags, such as "-sn1" into "-s", "-n" and "1". Any other
 // word is returned unchanged. The wants result reports whether the last flag takes the next word as

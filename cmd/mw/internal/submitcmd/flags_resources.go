@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/internal/constraint"
 	"github.com/mwqueue/mw/internal/units"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -22,12 +23,18 @@ func resourceFlags() []cli.Flag {
 		&cli.StringSliceFlag{Category: category, Name: "need", Usage: "reserve `NAME=N` units of a worker resource, concurrency limit or rate limit (see mw limit); NAME alone means 1; repeatable"},
 		&cli.StringFlag{Category: category, Name: "image", Usage: "run the command in a container from `IMAGE`, such as python:3.13; only workers with Podman, Docker or Apptainer get the task"},
 		&cli.StringSliceFlag{Category: category, Name: "on", Usage: "run only on workers with the label `K=V`, such as arch=arm64; repeatable"},
+		&cli.StringFlag{Category: category, Name: "constraint", Usage: "run only on workers whose labels satisfy `EXPR`, such as '(a100|h100)&!node=w3'; a word matches a label's name or value"},
+		&cli.BoolFlag{Category: category, Name: "exclusive", Usage: "run on an otherwise idle worker; its number of slots is passed in MW_CPUS"},
 	}
 }
 
 // readResources validates the resource and label flags and stores them in spec.
 func readResources(c *cli.Context, spec *task.Spec) (err error) {
 	spec.Image = c.String("image")
+	spec.Constraint, spec.Exclusive = c.String("constraint"), c.Bool("exclusive")
+	if err := constraint.Check(spec.Constraint); err != nil {
+		return cmdline.Usagef(c, "--constraint: %v", err)
+	}
 	if spec.On, err = cmdline.ReadPairs(c, "on"); err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ func policyFlags() []cli.Flag {
 	const category = "Timing and retries"
 	return append(startFlags(category), []cli.Flag{
 		&cli.DurationFlag{Category: category, Name: "timeout", Usage: "stop an attempt that runs longer than `D`", DefaultText: "none"},
+		&cli.StringFlag{Category: category, Name: "signal", Usage: "send a signal before the time limit, so that the command can save a checkpoint; `SIG@D` is a value such as USR1@90 or USR1@5m; the prefix group: signals the whole process group"},
 		&cli.DurationFlag{Category: category, Name: "expire", Usage: "stop the task, whether waiting or running, if it has not finished `D` after submission; for a delayed task, D counts from its start time", DefaultText: "never"},
 		&cli.IntFlag{Category: category, Name: "retries", Usage: "retry up to `N` times after a failure or timeout; a command that exits 75 is retried without counting toward N"},
 		&cli.StringFlag{Category: category, Name: "backoff", Usage: "exponential backoff range `D..D`: the delay between retries starts at the first value and doubles up to the second", DefaultText: "1s..10m"},
@@ -34,6 +35,9 @@ func readPolicy(c *cli.Context, spec *task.Spec) error {
 	}
 	if spec.Expire = task.Duration(c.Duration("expire")); spec.Expire < 0 {
 		return cmdline.Usagef(c, "--expire is %s, must not be negative", c.Duration("expire"))
+	}
+	if err := readSignal(c, spec); err != nil {
+		return err
 	}
 	spec.Grace, spec.AtMostOnce = task.Duration(c.Duration("grace")), c.Bool("at-most-once")
 	if grace := c.Duration("grace"); grace < 0 || grace > task.MaxGrace {
@@ -56,6 +60,23 @@ func readPolicy(c *cli.Context, spec *task.Spec) error {
 	}
 	spec.RetryOn, spec.FailOn = readExitCodes(c, "retry-on"), readExitCodes(c, "fail-on")
 	return readBackoff(c, &spec.Backoff)
+}
+
+// readSignal stores --signal in a spec whose time limits are already set. A script may name a signal
+// and leave the time limit to the command line.
+func readSignal(c *cli.Context, spec *task.Spec) error {
+	if c.String("signal") == "" {
+		return nil
+	}
+	switch s, err := task.ParseSignal(c.String("signal")); {
+	case err != nil:
+		return cmdline.Usagef(c, "--signal: %v", err)
+	case spec.Timeout > 0 || spec.Expire > 0:
+		spec.Signal = &s
+	case scriptOf(c) == nil && os.Getenv("MW_SUBMIT_SIGNAL") == "":
+		return cmdline.Usagef(c, "--signal requires --timeout or --expire")
+	}
+	return nil
 }
 
 // readExitCodes splits a comma-separated flag value. [task.Spec.Validate] checks the items later.

@@ -62,6 +62,9 @@ func printFile(c *cli.Context, format taskfile.Format, file *taskfile.File) erro
 func (t fileTask) resolved(format taskfile.Format, name string) taskfile.Task {
 	r := taskfile.Task{Name: name, Shell: t.typed.Shell, Argv: t.typed.Argv, Payload: t.typed.Payload}
 	for _, v := range flagValues(t.flags, format) {
+		if v.Field == "signal" && t.typed.Signal == nil { // a script's signal without a time limit
+			continue
+		}
 		isKey := slices.Contains([]string{"key", "key-for", "unique"}, v.Field)
 		if !slices.Contains([]string{"name", "here", "dir", "env", "at", "stdin"}, v.Field) && (!isKey || t.typed.Key != "") {
 			r.Values = append(r.Values, v)

@@ -233,6 +233,13 @@ func printStatus(w io.Writer, t ops.Details, env bool) error {
 	field("queue", t.Spec.Queue)
 	field("needs", console.Abbreviate(t.Spec.Needs.String(), 400))
 	field("on", console.Abbreviate(console.FormatPairs(t.Spec.On), 400))
+	field("constraint", console.Abbreviate(t.Spec.Constraint, 400))
+	if t.Spec.Exclusive {
+		field("exclusive", "yes")
+	}
+	if s := t.Spec.Signal; s != nil {
+		field("signal", console.Abbreviate(s.String(), 60))
+	}
 	if n := t.Spec.Priority; n != 0 {
 		field("priority", strconv.Itoa(n))
 	}

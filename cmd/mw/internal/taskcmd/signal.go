@@ -1,0 +1,109 @@
+package taskcmd
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/connect"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/signals"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+	"github.com/urfave/cli/v2"
+)
+
+// SignalCommand returns the "mw signal" command.
+func SignalCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "signal",
+		Usage:     "send a signal to running tasks",
+		UsageText: "mw signal [flags] ID… SIGNAL",
+		Description: `SIGNAL is a name such as USR1 or SIGTERM, or a number. For a job array, all
+running elements receive the signal, unless you select elements as in 42.7.
+
+Each ID is printed once the signal has been sent. The exit code is 1 if a task
+was not running. To send a signal before the time limit, use
+"mw submit --signal".
+
+Examples:
+   mw signal 42 USR1
+   mw signal --to group 42.7 STOP`,
+		Flags: append([]cli.Flag{
+			&cli.StringFlag{Name: "to", Usage: "send the signal to `TARGET`: main (the command's first process), group (its process group) or steps (programs that srun started)", DefaultText: signals.Main},
+		}, cmdline.ServiceFlags()...),
+		Action: func(c *cli.Context) error {
+			args := c.Args().Slice()
+			if len(args) < 2 {
+				return cmdline.Usagef(c, "signal needs a task ID and a signal")
+			}
+			return signalTasks(c, args[:len(args)-1], signals.Action{Signal: args[len(args)-1], To: c.String("to")})
+		},
+	}
+}
+
+// RequeueCommand returns the "mw requeue" command.
+func RequeueCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "requeue",
+		Usage:     "stop running tasks and run them again under the same ID",
+		UsageText: "mw requeue [flags] ID…",
+		Description: `The command receives SIGTERM, and SIGKILL after its grace period. The task then
+waits for a worker again. The stopped attempt does not count against --retries,
+and the next attempt gets the full --timeout. A task can requeue itself after it
+has saved a checkpoint.
+
+Each ID is printed once its command is being stopped. The exit code is 1 if a
+task was not running. To run a finished task again, use "mw retry".
+
+Examples:
+   mw requeue 42
+   mw requeue $MW_TASK_ID`,
+		Flags: cmdline.ServiceFlags(),
+		Action: func(c *cli.Context) error {
+			if !c.Args().Present() {
+				return cmdline.Usagef(c, "requeue needs a task ID")
+			}
+			return signalTasks(c, c.Args().Slice(), signals.Action{Requeue: true})
+		},
+	}
+}
+
+// signalTasks applies an action to each named task or range of elements.
+func signalTasks(c *cli.Context, names []string, action signals.Action) error {
+	err := action.Check()
+	ids := make([]task.ID, len(names))
+	for i := 0; i < len(names) && err == nil; i++ {
+		if array.IsSelection(names[i]) {
+			var s array.Selection
+			s, err = array.ParseSelection(names[i])
+			ids[i] = s.Task
+		} else {
+			ids[i], err = task.ParseID(names[i])
+		}
+	}
+	if err != nil {
+		return cmdline.Usagef(c, "%v", err)
+	}
+	return connect.WithClient(c, func(client ops.Queue) (failure error) {
+		for i, id := range ids {
+			r, name := ops.SignalRequest{Action: action}, string(id)
+			if _, elements, ok := strings.Cut(names[i], "."); ok {
+				r.Elements, name = []string{elements}, name+"."+elements
+			}
+			switch _, err := client.Signal(c.Context, id, r); {
+			case errors.Is(err, submit.ErrFinal), errors.Is(err, signals.ErrNotRunning), errors.Is(err, signals.ErrRefused):
+				console.Notef("%s", cmdline.ErrorText(err))
+				failure = cmdline.Exit(1)
+			case err != nil:
+				return err
+			default:
+				fmt.Fprintln(c.App.Writer, name)
+			}
+		}
+		return failure
+	})
+}

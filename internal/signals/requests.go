@@ -1,0 +1,63 @@
+package signals
+
+import (
+	"encoding/json"
+	"slices"
+)
+
+// MaxRequests is the number of requests that one worker's record can hold.
+const MaxRequests = 200
+
+// field is the key of the requests in the JSON object at /assign/INSTANCE.
+const field = "signals"
+
+// A Request asks a worker to apply an action to the running commands of one task. The client adds the
+// request to the worker's record, the worker adds the answer, and the client removes the request.
+type Request struct {
+	ID   string `json:"id"`
+	Task string `json:"task"`
+
+	// Positions restricts the request to the array elements in these inclusive ranges.
+	Positions [][2]int `json:"positions,omitempty"`
+
+	Action
+	Answer *Answer `json:"answer,omitempty"`
+}
+
+// An Answer is the outcome of a request.
+type Answer struct {
+	Commands int    `json:"commands"` // the number of commands that the action reached
+	Error    string `json:"error,omitempty"`
+}
+
+// Covers reports whether the request applies to the element at the given position.
+func (r Request) Covers(position int) bool {
+	return len(r.Positions) == 0 || slices.ContainsFunc(r.Positions, func(p [2]int) bool { return p[0] <= position && position <= p[1] })
+}
+
+// Requests returns the requests in a worker's record, oldest first. A malformed record has none.
+func Requests(record []byte) []Request {
+	var object struct {
+		Requests []Request `json:"signals"`
+	}
+	if json.Unmarshal(record, &object) != nil {
+		return nil
+	}
+	return object.Requests
+}
+
+// WithRequests returns the record with its requests replaced. It preserves the other fields.
+func WithRequests(record []byte, requests []Request) []byte {
+	var object map[string]json.RawMessage
+	if json.Unmarshal(record, &object) != nil || object == nil {
+		object = make(map[string]json.RawMessage)
+	}
+	if delete(object, field); len(requests) > 0 {
+		object[field], _ = json.Marshal(requests) // Requests are plain data.
+	}
+	if len(object) == 0 {
+		return nil
+	}
+	record, _ = json.Marshal(object)
+	return record
+}

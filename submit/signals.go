@@ -1,0 +1,166 @@
+package submit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/signals"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+const (
+	// signalTimeout is how long a worker may take to answer a signal request.
+	signalTimeout = 20 * time.Second
+
+	// An assigned task may not have started its command yet, so a request that reaches no command is
+	// repeated a few times.
+	signalTries = 8
+	signalPause = 250 * time.Millisecond
+)
+
+// SignalCommands sends a signal to the running commands of a task, or requeues them. It returns the
+// number of commands that it reached. If positions is not empty, it selects elements of an array.
+// The method is for mw's own packages.
+func (c *Client) SignalCommands(ctx context.Context, id task.ID, positions []array.Range, action signals.Action) (reached int, err error) {
+	for try := 1; err == nil; try++ {
+		var requests map[string]signals.Request
+		if err = c.withSession(ctx, func(s *coordinator.Session) (err error) {
+			requests, err = signalRequests(ctx, s, id, positions, action)
+			return err
+		}); err != nil {
+			break
+		}
+		if reached, err = c.sendSignalRequests(ctx, requests); reached > 0 || err != nil {
+			break
+		}
+		if err = signals.ErrNotRunning; len(requests) > 0 && try < signalTries {
+			err = ctxtime.Sleep(ctx, signalPause)
+		}
+	}
+	if err != nil {
+		return reached, fmt.Errorf("submit: %s: %w", id, err)
+	}
+	return reached, nil
+}
+
+// signalRequests returns one request for each worker instance that holds a selected part of the task.
+func signalRequests(ctx context.Context, s *coordinator.Session, id task.ID, positions []array.Range, action signals.Action) (map[string]signals.Request, error) {
+	units, err := readUnits(ctx, s)
+	requests := make(map[string]signals.Request)
+	for name, held := range units {
+		var selected [][2]int
+		u, _, isUnit := array.ParseUnit(string(name))
+		if isUnit && u.Task.TaskID() == id {
+			name = id
+			for _, p := range positions {
+				if p.First <= u.Last && u.First <= p.Last {
+					selected = append(selected, [2]int{max(p.First, u.First), min(p.Last, u.Last)})
+				}
+			}
+		}
+		if name == id && (len(positions) == 0 || len(selected) > 0) {
+			requests[held.instance] = signals.Request{
+				ID: uuid.NewString(), Task: string(id), Action: action, Positions: append(requests[held.instance].Positions, selected...),
+			}
+		}
+	}
+	return requests, err
+}
+
+func (c *Client) sendSignalRequests(ctx context.Context, requests map[string]signals.Request) (reached int, err error) {
+	var total atomic.Int64
+	var g errgroup.Group
+	g.SetLimit(readsInFlight)
+	for instance, r := range requests {
+		g.Go(func() error {
+			answer, err := c.askWorkerToSignal(ctx, instance, r)
+			total.Add(int64(answer.Commands))
+			if err == nil && answer.Error != "" {
+				err = fmt.Errorf("%w: %.200s", signals.ErrRefused, answer.Error)
+			}
+			return err
+		})
+	}
+	err = g.Wait()
+	return int(total.Load()), err
+}
+
+// askWorkerToSignal stores a request, waits for the worker's answer and removes the request.
+func (c *Client) askWorkerToSignal(ctx context.Context, instance string, r signals.Request) (answer signals.Answer, err error) {
+	isOwn := func(other signals.Request) bool { return other.ID == r.ID }
+	waiting, cancel := context.WithTimeoutCause(ctx, signalTimeout,
+		fmt.Errorf("the worker %s did not answer within %s: %w", instance, signalTimeout, coordinator.ErrUnknownOutcome))
+	defer cancel()
+	stored := false
+	err = c.withSession(waiting, func(s *coordinator.Session) error {
+		if err := checkWorkerSignals(waiting, s, instance); err != nil {
+			return err
+		}
+		if !stored {
+			if err := updateSignalRequests(waiting, s, instance, func(all []signals.Request) []signals.Request {
+				if slices.ContainsFunc(all, isOwn) { // the reply to an earlier write was lost
+					return all
+				}
+				return append(all[max(0, len(all)+1-signals.MaxRequests):], r)
+			}); err != nil {
+				return err
+			}
+			stored = true
+		}
+		for d := range s.FollowData(waiting, task.AssignmentsPath(instance)) {
+			all := signals.Requests(d.Bytes)
+			switch i := slices.IndexFunc(all, isOwn); {
+			case i < 0:
+				return fmt.Errorf("the worker %s dropped the request: %w", instance, coordinator.ErrUnknownOutcome)
+			case all[i].Answer != nil:
+				answer = *all[i].Answer
+				return nil
+			}
+		}
+		return errors.Join(context.Cause(waiting), context.Cause(s.Context()))
+	})
+	if stored { // A request that cannot be removed is evicted by later requests.
+		cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
+		defer cancel()
+		_ = c.withSession(cleanup, func(s *coordinator.Session) error {
+			return updateSignalRequests(cleanup, s, instance, func(all []signals.Request) []signals.Request { return slices.DeleteFunc(all, isOwn) })
+		})
+	}
+	if errors.Is(err, coordinator.ErrNoNode) { // the worker is gone, and so are its commands
+		err = nil
+	}
+	return answer, err
+}
+
+func checkWorkerSignals(ctx context.Context, s *coordinator.Session, instance string) error {
+	data, _, err := s.Get(ctx, task.WorkerPath(instance))
+	if err == nil && !slices.Contains(task.ParseRegistration(data).Knows, signals.Capability) {
+		return fmt.Errorf("%w: the worker %s does not support signals; it is an older version or a remote worker", signals.ErrRefused, instance)
+	}
+	return err
+}
+
+// updateSignalRequests rewrites a worker's requests. It retries after a version conflict or a lost reply.
+func updateSignalRequests(ctx context.Context, s *coordinator.Session, instance string, update func([]signals.Request) []signals.Request) error {
+	path := task.AssignmentsPath(instance)
+	for {
+		old, stat, err := s.Get(ctx, path)
+		if err != nil {
+			return err
+		}
+		_, err = s.Set(ctx, path, signals.WithRequests(old, update(signals.Requests(old))), stat.Version)
+		if ctx.Err() != nil || !errors.Is(err, coordinator.ErrBadVersion) && !errors.Is(err, coordinator.ErrUnknownOutcome) {
+			return err
+		}
+	}
+}

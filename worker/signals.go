@@ -1,0 +1,208 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/attempts"
+	"github.com/mwqueue/mw/internal/procusage"
+	"github.com/mwqueue/mw/internal/signals"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/worker/guard"
+	"github.com/rs/zerolog"
+	"golang.org/x/sys/unix"
+)
+
+// errRequeued is the cause with which a requeue stops a command. The attempt counts as interrupted, so
+// the task runs again without using a retry.
+var errRequeued = errors.New("requeued on request")
+
+// A commandTable holds the running commands, so that requests can reach them. The zero value is ready
+// to use, and is safe for concurrent use.
+type commandTable struct {
+	mu      sync.Mutex
+	running map[*runningCommand]struct{}
+}
+
+type runningCommand struct {
+	*attempt
+	cmd      *guard.Command
+	stop     context.CancelCauseFunc
+	requeued bool // guarded by commandTable.mu
+}
+
+// wait is like [guard.Command.Wait]. In the meantime, the command receives its spec's signal and the
+// actions that clients request.
+func (t *commandTable) wait(ctx context.Context, a *attempt, cmd *guard.Command, grace time.Duration, deadline time.Time) (end guard.End, cause error) {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	c := &runningCommand{attempt: a, cmd: cmd, stop: stop}
+	t.mu.Lock()
+	if t.running == nil {
+		t.running = make(map[*runningCommand]struct{})
+	}
+	t.running[c] = struct{}{}
+	t.mu.Unlock()
+	if s := a.spec.Signal; s != nil && !deadline.IsZero() {
+		timer := time.AfterFunc(signalDelay(time.Until(deadline), time.Duration(s.Before)), func() {
+			_, _ = c.signal(s.Name, s.To) // If no process receives the signal, the time limit still applies.
+		})
+		defer timer.Stop()
+	}
+
+	end, cause = cmd.Wait(ctx, grace)
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.running, c)
+	// A command may request its own requeue and then exit, even while it is being stopped for its timeout.
+	if c.requeued && (cause == nil || errors.Is(cause, ErrTimedOut)) {
+		cause = errRequeued
+	}
+	return end, cause
+}
+
+// signalDelay returns the time between a command's start and the signal that precedes its time limit.
+// An immediate signal would kill the command before it has installed a handler.
+func signalDelay(limit, before time.Duration) time.Duration {
+	if before >= limit {
+		return limit / 2
+	}
+	return limit - before
+}
+
+// apply performs a request on the commands of one worker instance.
+func (t *commandTable) apply(instance string, r signals.Request) (answer signals.Answer) {
+	if err := r.Check(); err != nil {
+		return signals.Answer{Error: err.Error()}
+	}
+	var toSignal []*runningCommand
+	t.mu.Lock()
+	for c := range t.running {
+		switch {
+		case c.instance != instance || string(c.task) != r.Task || !r.Covers(c.element):
+		case !r.Requeue:
+			toSignal = append(toSignal, c)
+		case c.spec.AtMostOnce:
+			answer.Error = "the task runs at most once, so it cannot be requeued"
+		default:
+			c.requeued = true
+			c.stop(errRequeued)
+			answer.Commands++
+		}
+	}
+	t.mu.Unlock()
+	for _, c := range toSignal { // No lock is held, because a stuck process can block readers of /proc.
+		switch sent, err := c.signal(r.Signal, r.To); {
+		case err != nil:
+			answer.Error = err.Error()
+		case sent:
+			answer.Commands++
+		}
+	}
+	return answer
+}
+
+// signal sends a signal to a target of package signals, and reports whether a process received it.
+func (c *runningCommand) signal(name, to string) (sent bool, err error) {
+	name, _ = signals.Parse(name)
+	number := unix.SignalNum("SIG" + name)
+	pid := c.cmd.PID()
+	switch {
+	case number == 0:
+		return false, fmt.Errorf("the worker's system has no signal %s", name)
+	case pid == 0:
+		return false, nil
+	}
+	receivers := []int{pid}
+	switch to {
+	case signals.Group:
+		receivers = []int{-pid}
+	case signals.Steps:
+		receivers = procusage.Outermost(pid, "srun")
+	}
+	for _, receiver := range receivers {
+		switch err := syscall.Kill(receiver, number); err {
+		case nil:
+			sent = true
+		case syscall.ESRCH:
+		default:
+			return sent, fmt.Errorf("send SIG%s: %w", name, err)
+		}
+	}
+	return sent, nil
+}
+
+// A signalServer answers the signal requests of one worker instance.
+type signalServer struct {
+	s        *coordinator.Session
+	instance string
+	commands *commandTable
+	log      zerolog.Logger
+
+	answers map[string]signals.Answer // by request ID, so that no request is applied twice
+}
+
+// run answers the open requests whenever the pending channel delivers, until ctx is done.
+func (v *signalServer) run(ctx context.Context, pending <-chan struct{}) {
+	for {
+		select {
+		case <-pending:
+		case <-ctx.Done():
+			return
+		}
+		pause := coordinator.Backoff{First: minBackoff, Most: maxBackoff}
+		for attempts.IsTemporary(v.answer(ctx)) && pause.Wait(ctx) == nil {
+		}
+	}
+}
+
+func (v *signalServer) answer(ctx context.Context) error {
+	path := task.AssignmentsPath(v.instance)
+	record, stat, err := v.s.Get(ctx, path)
+	requests := signals.Requests(record)
+	if err != nil || !slices.ContainsFunc(requests, isUnanswered) {
+		return err
+	}
+	answers := make(map[string]signals.Answer)
+	for i, r := range requests {
+		if r.Answer != nil {
+			continue
+		}
+		answer, applied := v.answers[r.ID]
+		if !applied {
+			answer = v.commands.apply(v.instance, r)
+			v.log.Info().Str("task", r.Task).Str("signal", r.Signal).Bool("requeue", r.Requeue).Int("commands", answer.Commands).Msg("signal request applied")
+		}
+		answers[r.ID], requests[i].Answer = answer, &answer
+	}
+	v.answers = answers
+	_, err = v.s.Set(ctx, path, signals.WithRequests(record, requests), stat.Version)
+	return err
+}
+
+func isUnanswered(r signals.Request) bool { return r.Answer == nil }
+
+// handleRecord passes the signal requests in the data of /assign/INSTANCE to the [signalServer], and
+// returns the rest of the data, which is the drain request. The isNew result is false if the write
+// changed only signal requests, which must not restart a drain's deadline. It runs on the event loop.
+func (i *instance) handleRecord(data []byte) (drain []byte, isNew bool) {
+	requests := signals.Requests(data)
+	if slices.ContainsFunc(requests, isUnanswered) {
+		select {
+		case i.signalsPending <- struct{}{}:
+		default:
+		}
+	}
+	hadSignals := i.hadSignals
+	if i.hadSignals = len(requests) > 0; i.hadSignals {
+		data = signals.WithRequests(data, nil)
+	}
+	return data, !hadSignals && !i.hadSignals || task.ParseDrain(data) != task.ParseDrain(i.w.drain)
+}
