@@ -1,6 +1,6 @@
-// Package jobscript parses batch scripts and their #MW and #SBATCH directives. It does no I/O. This
-// package is part of mw's implementation and is not meant for users. Its exported names are kept
-// for compatibility.
+// Package jobscript parses batch scripts with #MW, #SBATCH, #PBS and #BSUB directives, and the command
+// line of sbatch. It does no I/O. This package is part of mw's implementation and is not meant for users.
+// Its exported names are kept for compatibility.
 //
 //	#!/bin/bash
 //	#MW --mem 8G --retries 2

@@ -49,6 +49,7 @@ func Read(file string, text []byte) (Script, error) {
 		return s, err
 	}
 	err = s.readDirectives()
+	s.warnGridEngine()
 	return s, err
 }
 
@@ -58,7 +59,7 @@ func (s *Script) readDirectives() error {
 	for line := range strings.Lines(string(s.Text)) {
 		number++
 		line = strings.TrimSuffix(line, "\n")
-		top = top && (strings.HasPrefix(line, "#") || strings.TrimSpace(line) == "")
+		top = top && isHeaderLine(line)
 		// A later "#!" line starts an embedded script, for example in a here-document.
 		if !top && strings.HasPrefix(line, "#!") {
 			return nil
@@ -66,13 +67,14 @@ func (s *Script) readDirectives() error {
 		if strings.HasPrefix(strings.TrimLeft(line, " \t"), noBreak) {
 			s.warn(number, "begins with a no-break space, probably copied from a web page: replace it with a normal space")
 		}
+		s.checkForeignLine(number, line, top)
 		for mark, lines := range map[string]*[]Line{"#MW": &s.Lines, "#SBATCH": &s.Sbatch} {
 			rest, ok := strings.CutPrefix(strings.ReplaceAll(line, noBreak, " "), mark)
 			if !ok || rest != "" && !strings.ContainsAny(rest[:1], " \t-") {
 				continue
 			}
 			if !top {
-				s.warn(number, "is a comment, not a directive, because it comes after the first command")
+				s.warn(number, lateDirective)
 				continue
 			}
 			words, err := splitWords(rest, mark == "#SBATCH")
@@ -84,6 +86,35 @@ func (s *Script) readDirectives() error {
 	}
 	return nil
 }
+
+// isHeaderLine reports whether a line is blank or a comment, so that directives may follow it.
+func isHeaderLine(line string) bool {
+	line = strings.TrimLeft(line, " \t")
+	return strings.HasPrefix(line, "#") || strings.TrimSpace(line) == ""
+}
+
+// checkForeignLine warns about a directive of another scheduler that has no effect.
+func (s *Script) checkForeignLine(number int, line string, top bool) {
+	for _, mark := range []string{pbsMark, lsfMark} {
+		if _, ok := cutForeignMark(line, mark); ok && !top {
+			s.warn(number, lateDirective)
+		}
+	}
+}
+
+// warnGridEngine names the script's directives for Grid Engine (SGE), which are not translated.
+func (s *Script) warnGridEngine() {
+	lines := s.foreignLines("#$")
+	var options []string
+	for _, line := range lines[:min(len(lines), 20)] {
+		options = append(options, fmt.Sprintf("%.40s", strings.Join(line.Words, " ")))
+	}
+	if len(lines) > 0 {
+		s.warn(lines[0].Number, "starts directives for Grid Engine (SGE), which are ignored: "+strings.Join(options, ", "))
+	}
+}
+
+const lateDirective = "is a comment, not a directive, because it comes after the first command"
 
 // warn adds a warning to s.Doubts, unless an earlier line has the same warning.
 func (s *Script) warn(line int, what string) {

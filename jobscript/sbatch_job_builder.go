@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
-	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/internal/constraint"
+	"github.com/mwqueue/mw/internal/hostlist"
 )
 
 // Caller describes the user and the environment that submit a script.
@@ -15,6 +17,8 @@ type Caller struct {
 	Dir  string // working directory of "mw submit"
 	User string // used for %u and as the default mail recipient
 	Host string
+
+	Umask string // in octal; if empty, the script keeps the worker's umask
 }
 
 // A Flag is an "mw submit" flag that was translated from a directive. The Line field is the
@@ -24,11 +28,11 @@ type Flag struct {
 	Line        int
 }
 
-// A Job is the translation of a script's #SBATCH directives.
+// A Job is the translation of a script's #SBATCH, #PBS and #BSUB directives.
 type Job struct {
 	Flags []Flag
 
-	Tasks       int // --ntasks; 0 if not set
+	Tasks       int // --ntasks, or the number that follows from other options; 0 if not set
 	CPUsPerTask int // --cpus-per-task; 0 if not set
 
 	// Output, Error and Input are file name patterns in sbatch's syntax, or empty if not set. The
@@ -48,42 +52,73 @@ type Job struct {
 	// Ignored lists the options that have no effect in mw, as NAME or NAME=VALUE.
 	Ignored []string
 
+	// Options holds the last value of each sbatch option, by its long name.
+	Options map[string]string
+
+	nodes       int  // at least 1
 	memoryByCPU bool // memory was requested with --mem-per-cpu
+	isSbatch    bool // the job is submitted by sbatch, and not by "mw submit --script"
+	pbs, lsf    bool // the script expects the variables of these schedulers
+	umask       string
 }
 
 // A jobBuilder accumulates a Job from directives. Later directives override earlier ones.
 type jobBuilder struct {
 	Job
 	caller Caller
-	line   int
+	line   int // 0 for an option that does not come from the script
 
-	memory, perCPU, perGPU  size
-	perNode                 int // --ntasks-per-node
-	gpus, gpusPerTask       int
-	mailTo                  string
-	mailDone, mailFail      bool
-	memoryLine, processLine int
-	gpuLine, mailLine       int
+	memory, perCPU, perGPU           size
+	perNode, tasksPerGPU, cpusPerGPU int
+	minCPUs                          int
+	gpus, gpusPerNode, gpusPerTask   int
+	gpusPerSocket                    int
+	gpuType                          string
+	generic, licenses                []Flag // the "need" flags of --gres and of --licenses
+	features                         string
+	include, exclude                 []string
+	mailTo, pbsJoin                  string
+	mailDone, mailFail               bool
+	memoryLine, processLine          int
+	gpuLine, mailLine, placementLine int
 }
 
-// Slurm translates the script's #SBATCH directives. It returns nil if there are none. Errors
-// include the line number.
+// Slurm translates the script's #SBATCH, #PBS and #BSUB directives. It returns nil if there are none.
+// Errors include the line number.
 func (s Script) Slurm(caller Caller) (*Job, error) {
-	if len(s.Sbatch) == 0 {
+	if len(s.Sbatch)+len(s.foreignLines(pbsMark))+len(s.foreignLines(lsfMark)) == 0 {
 		return nil, nil
 	}
-	j := &jobBuilder{caller: caller}
-	j.Unsaid = true
-	for _, line := range s.Sbatch {
-		j.line = line.Number
-		if err := j.readLine(line.Words); err != nil {
-			return nil, fmt.Errorf("line %d: %w", line.Number, err)
+	return s.translate(&jobBuilder{caller: caller}, nil)
+}
+
+// translate applies the script's directives, and then the given options.
+func (s Script) translate(j *jobBuilder, overrides []string) (*Job, error) {
+	j.Unsaid, j.Options, j.umask = true, make(map[string]string), j.caller.Umask
+	lines := append(slices.Clone(s.Sbatch), Line{Words: overrides})
+	if !ignoresForeign(lines) {
+		if err := cmp.Or(j.readForeign(s.foreignLines(pbsMark), pbsOptions), j.readForeign(s.foreignLines(lsfMark), lsfOptions)); err != nil {
+			return nil, err
 		}
 	}
-	if err := j.finish(s.usesSrun()); err != nil {
+	for _, line := range lines {
+		j.line = line.Number
+		if err := j.readLine(line.Words); err != nil {
+			return nil, atLine(line.Number, err)
+		}
+	}
+	j.pbs, j.lsf = pbsUse().Match(s.Text), lsfUse().Match(s.Text)
+	if err := j.finish(s); err != nil {
 		return nil, err
 	}
 	return &j.Job, nil
+}
+
+func atLine(number int, err error) error {
+	if number == 0 {
+		return err
+	}
+	return fmt.Errorf("line %d: %w", number, err)
 }
 
 // readLine applies the options in one directive, with the syntax of getopt_long.
@@ -95,16 +130,18 @@ func (j *jobBuilder) readLine(words []string) error {
 		}
 		words = rest
 		switch {
+		case o.sbatchOnly && j.isSbatch:
 		case o.unsupported != "":
 			err = errors.New(o.unsupported)
-		case o.read == nil:
-			j.ignore(o.name, value)
-		default:
+		case o.read != nil:
 			err = o.read(j, value)
+		case !o.bookkeeping || !j.isSbatch:
+			j.ignore(o.name, value)
 		}
 		if err != nil {
 			return fmt.Errorf("--%s: %w", o.name, err)
 		}
+		j.Options[cmp.Or(o.aliasOf, o.name)] = value
 	}
 	return nil
 }
@@ -116,6 +153,11 @@ func (j *jobBuilder) ignore(name, value string) {
 	if !slices.Contains(j.Ignored, name) {
 		j.Ignored = append(j.Ignored, name)
 	}
+}
+
+func (j *Job) has(option string) bool {
+	_, ok := j.Options[option]
+	return ok
 }
 
 // setFlag adds a flag, replacing any earlier flag with the same name.
@@ -130,32 +172,19 @@ func (j *jobBuilder) clearFlags(names ...string) {
 	j.Flags = slices.DeleteFunc(j.Flags, func(f Flag) bool { return slices.Contains(names, f.Name) })
 }
 
-// finish adds the flags that depend on several options: CPUs, GPUs, memory and mail hooks.
-func (j *jobBuilder) finish(srun bool) error {
-	if j.Tasks == 0 {
-		j.Tasks = j.perNode
+// finish adds the flags that depend on several options.
+func (j *jobBuilder) finish(s Script) error {
+	j.Flags = slices.Concat(j.Flags, j.generic, j.licenses)
+	j.countTasks()
+	if j.nodes > 1 {
+		return atLine(j.processLine, fmt.Errorf("--nodes: %d machines requested, but a task runs on one: use --nodes=1 if one is enough, or --array if the script's parts are independent", j.nodes))
 	}
-	tasks := max(j.Tasks, 1)
-	if srun && tasks > 1 {
-		return fmt.Errorf("line %d: srun would start %d tasks, but mw runs a script as one process on one machine: use mpirun -n %[2]d, or srun -n 1 for each", j.processLine, tasks)
+	if s.usesSrun() && j.Tasks > 1 {
+		return atLine(j.processLine, fmt.Errorf("srun would start %d tasks, but mw runs a script as one process on one machine: use mpirun -n %[1]d, or srun -n 1 for each", j.Tasks))
 	}
-	cpus := tasks * max(j.CPUsPerTask, 1)
-	if j.Tasks > 0 || j.CPUsPerTask > 0 {
-		j.setFlagAt(j.processLine, "cpus", strconv.Itoa(cpus))
-	}
-	gpus := max(j.gpus, j.gpusPerTask*tasks)
-	if gpus > 0 {
-		j.setFlagAt(j.gpuLine, "gpus", strconv.Itoa(gpus))
-	}
-	memory := j.memory
-	switch {
-	case j.perCPU.n > 0:
-		memory, j.memoryByCPU = j.perCPU.times(cpus), true
-	case j.perGPU.n > 0:
-		memory = j.perGPU.times(max(gpus, 1))
-	}
-	if memory.n > 0 {
-		j.setFlagAt(j.memoryLine, "mem", memory.String())
+	j.addResources()
+	if err := j.addConstraint(); err != nil {
+		return atLine(j.placementLine, err)
 	}
 	mail := `echo "$MW_ENDED_ID, exit code $MW_ENDED_EXIT" | mail -s "$MW_ENDED_NAME: $MW_ENDED_STATE" ` + quote(cmp.Or(j.mailTo, j.caller.User))
 	if j.mailDone {
@@ -167,44 +196,94 @@ func (j *jobBuilder) finish(srun bool) error {
 	return nil
 }
 
-// Variables returns the SLURM_* environment variables that are known at submit time. The wrapper
-// from [Script.Argv] sets the others for each attempt. The spec s must be final, because
-// command-line flags may override the directives. For an array, the elements parameter is the
-// number of elements that run.
-func (j *Job) Variables(s task.Spec, elements int, caller Caller) map[string]string {
-	cpus := max(int(s.Needs[task.CPUs]), 1)
-	tasks := max(j.Tasks, 1)
-	v := map[string]string{
-		"SLURM_JOB_NAME":      s.Name,
-		"SLURM_JOB_PARTITION": s.QueueName(),
-		"SLURM_JOB_USER":      caller.User,
-		"SLURM_SUBMIT_DIR":    caller.Dir,
-		"SLURM_SUBMIT_HOST":   caller.Host,
-
-		"SLURM_JOB_NUM_NODES": "1", "SLURM_NNODES": "1", "SLURM_NODEID": "0", "SLURM_PROCID": "0", "SLURM_LOCALID": "0",
-		"SLURM_JOB_CPUS_PER_NODE": strconv.Itoa(cpus), "SLURM_CPUS_ON_NODE": strconv.Itoa(cpus),
-		"SLURM_TASKS_PER_NODE": strconv.Itoa(tasks),
+// countTasks derives the numbers of nodes and tasks from each other and from the GPUs.
+func (j *jobBuilder) countTasks() {
+	if j.nodes == 0 {
+		j.nodes = max(len(j.include), 1)
+		if j.perNode > 0 && j.isSbatch { // "mw submit --script" uses one worker unless the script names more.
+			j.nodes = max(j.nodes, divideUp(j.Tasks, j.perNode))
+		}
+	}
+	if j.Tasks == 0 {
+		j.Tasks = j.nodes * cmp.Or(j.perNode, j.tasksPerGPU*j.nodeGPUs(1))
 	}
 	if j.Tasks > 0 {
-		v["SLURM_NTASKS"], v["SLURM_NPROCS"] = strconv.Itoa(tasks), strconv.Itoa(tasks)
+		j.nodes = min(j.nodes, j.Tasks)
 	}
-	if per := cpus / tasks; j.CPUsPerTask > 0 || s.Needs[task.CPUs] > 0 && j.Tasks == 0 {
-		v["SLURM_CPUS_PER_TASK"] = strconv.Itoa(max(per, 1))
+}
+
+// nodeGPUs returns the number of GPUs for a node with the given number of tasks.
+func (j *jobBuilder) nodeGPUs(tasks int) int {
+	sockets, _ := strconv.Atoi(j.Options["sockets-per-node"])
+	gpus := max(divideUp(j.gpus, j.nodes), j.gpusPerNode, j.gpusPerTask*tasks, j.gpusPerSocket*min(max(sockets, 1), maxCount))
+	if gpus == 0 && j.tasksPerGPU > 0 && j.Tasks > 0 {
+		return divideUp(tasks, j.tasksPerGPU)
 	}
-	switch mem := int(s.Needs[task.Memory] >> 20); {
-	case mem > 0 && j.memoryByCPU:
-		v["SLURM_MEM_PER_CPU"] = strconv.Itoa(mem / cpus)
-	case mem > 0:
-		v["SLURM_MEM_PER_NODE"] = strconv.Itoa(mem)
+	return gpus
+}
+
+// nodeTasks returns the highest number of tasks on one node.
+func (j *Job) nodeTasks() int { return max(divideUp(j.Tasks, max(j.nodes, 1)), 1) }
+
+func divideUp(n, by int) int { return (n + by - 1) / by }
+
+// addResources adds the flags for the CPUs, GPUs and memory of each node.
+func (j *jobBuilder) addResources() {
+	tasks := j.nodeTasks()
+	gpus := j.nodeGPUs(tasks)
+	if j.has("overcommit") {
+		tasks = 1
 	}
-	if n := s.Needs[task.GPUs]; n > 0 {
-		v["SLURM_GPUS"], v["SLURM_GPUS_ON_NODE"] = strconv.FormatInt(n, 10), strconv.FormatInt(n, 10)
+	cpus := max(tasks*max(j.CPUsPerTask, 1), j.minCPUs, j.cpusPerGPU*gpus)
+	if j.Tasks > 0 || j.CPUsPerTask > 0 || cpus > 1 {
+		j.setFlagAt(j.processLine, "cpus", strconv.Itoa(cpus))
 	}
-	if a := s.Array; a != nil {
-		v["SLURM_ARRAY_TASK_COUNT"] = strconv.Itoa(elements)
-		v["SLURM_ARRAY_TASK_MIN"] = strconv.Itoa(a.First)
-		v["SLURM_ARRAY_TASK_MAX"] = strconv.Itoa(a.Number(a.Count - 1))
-		v["SLURM_ARRAY_TASK_STEP"] = strconv.Itoa(max(a.Step, 1))
+	if gpus > 0 {
+		j.setFlagAt(j.gpuLine, "gpus", strconv.Itoa(gpus))
 	}
-	return v
+	memory := j.memory
+	switch {
+	case j.perCPU.n > 0:
+		memory, j.memoryByCPU = j.perCPU.times(cpus), true
+	case j.perGPU.n > 0:
+		memory = j.perGPU.times(max(gpus, 1))
+	}
+	switch {
+	case memory.n > 0:
+		j.setFlagAt(j.memoryLine, "mem", memory.String())
+	case memory.unit != "": // --mem=0 requests all memory of the node
+		j.setFlagAt(j.memoryLine, "exclusive", "true")
+	}
+}
+
+// addConstraint combines the options that select nodes into one flag.
+func (j *jobBuilder) addConstraint() error {
+	parts := []string{j.features, constraint.AnyNode(j.include), j.gpuType}
+	if len(j.exclude) > 0 {
+		parts = append(parts, "!("+constraint.AnyNode(j.exclude)+")")
+	}
+	expression := constraint.All(parts...)
+	if expression != "" {
+		j.setFlagAt(j.placementLine, "constraint", expression)
+	}
+	return constraint.Check(expression)
+}
+
+// readFeatures applies --constraint. Brackets and counts distribute features over several nodes. They
+// are dropped, so that every node must match.
+func (j *jobBuilder) readFeatures(value string) error {
+	j.features = featureCount().ReplaceAllString(strings.NewReplacer("[", "(", "]", ")").Replace(value), "")
+	j.placementLine = j.line
+	return constraint.Check(j.features)
+}
+
+func toHosts(field func(*jobBuilder) *[]string) func(*jobBuilder, string) error {
+	return func(j *jobBuilder, value string) (err error) {
+		if strings.Contains(value, "/") {
+			return errors.New("a file of host names is not supported: list the names, as in node[1-4],gpu1")
+		}
+		*field(j), err = hostlist.Expand(value)
+		j.placementLine = j.line
+		return err
+	}
 }

@@ -26,11 +26,11 @@ func TestJobScripts(t *testing.T) {
 				`--on-success=echo "$MW_ENDED_ID, exit code $MW_ENDED_EXIT" | mail -s "$MW_ENDED_NAME: $MW_ENDED_STATE" 'ada@example.org' ` +
 				`--on-failure=echo "$MW_ENDED_ID, exit code $MW_ENDED_EXIT" | mail -s "$MW_ENDED_NAME: $MW_ENDED_STATE" 'ada@example.org'`,
 		},
-		{file: "mpi.sh", err: "line 2: --nodes: 4 machines requested, but a task runs on one"},
-		{file: "onenode.sh", flags: "--timeout=1h30m0s --cpus=16 --mem=32G", ignored: "exclusive"},
+		{file: "mpi.sh", err: "line 3: --nodes: 4 machines requested, but a task runs on one"},
+		{file: "onenode.sh", flags: "--exclusive=true --timeout=1h30m0s --cpus=16 --mem=32G"},
 		{file: "chain.sh", flags: "--after=1201,1202 --after-any=1203 --in=2h0m0s --priority=-2"},
 		{file: "nightly.sh", flags: "--name=nightly backup --at-most-once=true --dir=/srv/backup", files: "/dev/null"},
-		{file: "jupyter.sh", flags: "--queue=interactive --timeout=8h0m0s --need=matlab=1 --mem=16G", ignored: "signal=B:TERM@60"},
+		{file: "jupyter.sh", flags: "--queue=interactive --timeout=8h0m0s --signal=main:TERM@60 --need=matlab=1 --mem=16G"},
 		{file: "steps.sh", flags: "--cpus=4", files: "steps.log"},
 		{file: "both.py", flags: "--cpus=2", ignored: "hint=nomultithread"},
 		{file: "plain.sh"},
@@ -94,7 +94,7 @@ func TestSbatchOptions(t *testing.T) {
 		{"--time=4000000000-0", "line 2: --time: the time limit exceeds 100 years"},
 
 		{"--mem=4000", "--mem=4000M"},
-		{"--mem=0", ""}, // in Slurm, 0 means all memory
+		{"--mem=0", "--exclusive=true"}, // in Slurm, 0 means all memory
 		{"--mem=1.5G", `line 2: --mem: "1.5G": want a size`},
 		{"--mem-per-cpu=2G -n 2 -c 3", "--cpus=6 --mem=12G"},
 		{"--mem-per-cpu=2G --mem=1G", "--mem=1G"},
@@ -104,6 +104,24 @@ func TestSbatchOptions(t *testing.T) {
 		{"--gres=none", ""},
 		{"--gres=gpu:1,nvme:2", "--need=nvme=2 --gpus=1"},
 		{"-G v100:3", "--gpus=3"},
+		{"--gres=nvme:1 --gres=nvme:2 -L matlab", "--need=nvme=2 --need=matlab=1"},
+		{"--gpus=2 --cpus-per-gpu=3 --mem-per-cpu=1G", "--cpus=6 --gpus=2 --mem=6G"},
+		{"--gpus=2 --ntasks-per-gpu=3 -c 2", "--cpus=12 --gpus=2"},
+		{"-n 5 --ntasks-per-gpu=2", "--cpus=5 --gpus=3"},
+		{"-n 8 -O", "--cpus=1"},
+		{"-N 4 -n 1 --mincpus=3", "--cpus=3"},
+
+		{"--exclusive", "--exclusive=true"},
+		{"--exclusive=user", ""},
+		{"-C '[a100*2|h100]' -w n1 -x n[2-3]", "--constraint=(a100|h100)&node=n1&(!(node=n2|node=n3))"},
+		{"-N 1 -w n[1-2]", "--constraint=node=n1|node=n2"},
+		{"-C 'a&'", `line 2: --constraint: invalid constraint "a&"`},
+		{"--signal=USR2@90", "--signal=steps:USR2@90"},
+		{"--signal=RB:10", "--signal=main:10"},
+		{"--signal=NOPE", `line 2: --signal: unknown signal "NOPE"`},
+		{"-a 1,5-9:2%2", "--array=1,5,7,9%2"},
+		{"-d aftercorr:1 -d ''", ""},
+		{"-d afterok:41_2", `line 2: --dependency: "afterok:41_2": a dependency on one element`},
 
 		{"--begin=16:00", "--at=16:00"},
 		{"--begin=noon", "--at=12:00"},

@@ -8,9 +8,19 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/mwqueue/mw/internal/lazyregexp"
+	"github.com/mwqueue/mw/internal/signals"
+	"github.com/mwqueue/mw/task"
 )
 
 // This file translates sbatch options into flags of "mw submit".
+
+// maxCount limits the numbers of nodes, tasks, CPUs and GPUs, so that their products cannot overflow.
+const maxCount = 1_000_000
+
+// featureCount matches the number of nodes after a feature, as in gpu*2.
+var featureCount = lazyregexp.New(`\*\d+`)
 
 func noEffect(*jobBuilder, string) error { return nil }
 
@@ -41,7 +51,7 @@ func toText(field func(*jobBuilder) *string) func(*jobBuilder, string) error {
 func toNumber(field func(*jobBuilder) *int) func(*jobBuilder, string) error {
 	return func(j *jobBuilder, value string) error {
 		n, err := strconv.Atoi(value)
-		if err != nil || n < 1 || n > 1e6 {
+		if err != nil || n < 1 || n > maxCount {
 			return fmt.Errorf("%q: want a positive integer", value)
 		}
 		*field(j), j.processLine = n, j.line
@@ -90,8 +100,10 @@ func (j *jobBuilder) readPartition(value string) error {
 
 // readDependency applies --dependency, with a value such as afterok:41:42,singleton.
 func (j *jobBuilder) readDependency(value string) error {
-	j.clearFlags("after", "after-any", "after-failed")
-	j.Singleton = false
+	j.clearFlags("after", "after-any", "after-failed", "after-each")
+	if j.Singleton = false; value == "" {
+		return nil
+	}
 	if strings.Contains(value, "?") {
 		return errors.New("any-of dependencies (?) are not supported: a task waits for all of its dependencies")
 	}
@@ -114,65 +126,126 @@ func (j *jobBuilder) readDependency(value string) error {
 		if strings.Contains(ids, "$") {
 			return fmt.Errorf("%q: variables are not expanded in #SBATCH lines: pass the ID on the command line, as in mw submit --%s 42 --script", part, flag)
 		}
+		if strings.Contains(ids, "_") {
+			return fmt.Errorf("%q: a dependency on one element of an array is not supported: name the whole array, or use aftercorr", part)
+		}
 		j.Flags = append(j.Flags, Flag{flag, strings.ReplaceAll(ids, ":", ","), j.line})
 	}
 	return nil
 }
 
-// readResources applies --gres, as in gpu:a100:2,license:1, or --licenses, as in matlab:2.
-func (j *jobBuilder) readResources(value string) error {
-	for part := range strings.SplitSeq(value, ",") {
-		fields := strings.Split(strings.TrimPrefix(part, "gres/"), ":")
-		name, count := fields[0], 1
-		if last := fields[len(fields)-1]; len(fields) > 1 {
-			if n, err := strconv.Atoi(last); err == nil {
-				count = n
-				fields = fields[:len(fields)-1]
+// toResources parses --gres, as in gpu:a100:2,license:1, or --licenses, as in matlab:2.
+func toResources(field func(*jobBuilder) *[]Flag) func(*jobBuilder, string) error {
+	return func(j *jobBuilder, value string) error {
+		*field(j) = nil
+		for part := range strings.SplitSeq(value, ",") {
+			fields := strings.Split(strings.TrimPrefix(strings.TrimPrefix(part, "gres/"), "gres:"), ":")
+			name, count := fields[0], 1
+			if last := fields[len(fields)-1]; len(fields) > 1 {
+				if n, err := strconv.Atoi(last); err == nil {
+					count = n
+					fields = fields[:len(fields)-1]
+				}
+			}
+			switch {
+			case name == "" || len(fields) > 2 || count < 0:
+				return fmt.Errorf("%q: want NAME, NAME:COUNT or NAME:TYPE:COUNT", part)
+			case name == "gpu":
+				j.gpusPerNode, j.gpuLine = min(count, maxCount), j.line
+				j.readGPUType(fields[1:], count)
+				continue
+			case !strings.EqualFold(name, "none") && count > 0:
+				*field(j) = append(*field(j), Flag{"need", fmt.Sprintf("%s=%d", name, count), j.line})
+			}
+			if len(fields) == 2 {
+				j.ignore("type", fields[1])
 			}
 		}
-		switch {
-		case name == "" || len(fields) > 2 || count < 0:
-			return fmt.Errorf("%q: want NAME, NAME:COUNT or NAME:TYPE:COUNT", part)
-		case name == "none" || count == 0:
-		case name == "gpu":
-			j.gpus, j.gpuLine = count, j.line
-		default:
-			j.Flags = append(j.Flags, Flag{"need", fmt.Sprintf("%s=%d", name, count), j.line})
-		}
-		if len(fields) == 2 {
-			j.ignore("type", fields[1])
-		}
+		return nil
 	}
-	return nil
 }
 
 // readGPUs parses a GPU count with an optional type, such as a100:2 or 2.
 func readGPUs(j *jobBuilder, value string) (int, error) {
-	kind, count, typed := strings.Cut(value, ":")
-	if !typed {
-		count = kind
-	}
-	n, err := strconv.Atoi(count)
-	if err != nil || n < 0 {
+	fields := strings.Split(value, ":")
+	n, err := strconv.Atoi(fields[len(fields)-1])
+	if err != nil || n < 0 || n > maxCount || len(fields) > 2 {
 		return 0, fmt.Errorf("%q: want a number of GPUs", value)
 	}
-	if typed {
-		j.ignore("type", kind)
-	}
+	j.readGPUType(fields[:len(fields)-1], n)
 	j.gpuLine = j.line
 	return n, nil
 }
 
-// readNodes rejects a --nodes value that requires more than one machine.
-func readNodes(_ *jobBuilder, value string) error {
+// readGPUType applies the optional type of a GPU request. The sbatch command treats it as a label.
+func (j *jobBuilder) readGPUType(types []string, count int) {
+	switch j.gpuType = ""; {
+	case len(types) == 0 || count == 0:
+	case j.isSbatch:
+		j.gpuType = types[0]
+	default:
+		j.ignore("type", types[0])
+	}
+}
+
+// readNodes applies --nodes. Of a range, it takes the minimum.
+func readNodes(j *jobBuilder, value string) error {
 	least, _, _ := strings.Cut(value, "-")
 	n, err := strconv.Atoi(least)
-	switch {
-	case err != nil || n < 0:
+	if err != nil || n < 0 || n > maxCount {
 		return fmt.Errorf("%q: want a number", value)
-	case n > 1:
-		return fmt.Errorf("%d machines requested, but a task runs on one: use --nodes=1 if one is enough, or --array if the script's parts are independent", n)
 	}
+	j.nodes, j.processLine = max(n, 1), j.line
+	return nil
+}
+
+func (j *jobBuilder) readExclusive(value string) error {
+	switch value {
+	case "", "exclusive":
+		j.setFlag("exclusive", "true")
+	case "user", "mcs", "topo":
+		j.ignore("exclusive", value)
+	default:
+		return fmt.Errorf("%q: want no value, user or mcs", value)
+	}
+	return nil
+}
+
+// readSignal applies --signal, with a value such as B:USR1@90. Without B, the signal goes to the
+// programs that srun started.
+func (j *jobBuilder) readSignal(value string) error {
+	target := signals.Steps
+	if prefix, rest, ok := strings.Cut(value, ":"); ok {
+		if strings.Trim(prefix, "BRbr") != "" {
+			return fmt.Errorf("%q: want [B:]SIGNAL[@SECONDS]", value)
+		}
+		if value = rest; strings.ContainsAny(prefix, "Bb") {
+			target = signals.Main
+		}
+	}
+	value = target + ":" + value
+	j.setFlag("signal", value)
+	_, err := task.ParseSignal(value)
+	return err
+}
+
+// readArray applies --array. It spells out the ranges with a step that occur in a list.
+func (j *jobBuilder) readArray(value string) error {
+	list, limit, _ := strings.Cut(strings.NewReplacer("[", "", "]", "").Replace(value), "%")
+	parts := strings.Split(strings.TrimSuffix(list, ","), ",")
+	for i, part := range parts {
+		if a, err := task.ParseArray(part); err == nil && a.Step > 1 && len(parts) > 1 && a.Count <= 1000 {
+			numbers := make([]string, a.Count)
+			for k := range numbers {
+				numbers[k] = strconv.Itoa(a.Number(k))
+			}
+			parts[i] = strings.Join(numbers, ",")
+		}
+	}
+	if list = strings.Join(parts, ","); limit != "" && limit != "0" {
+		list += "%" + limit
+	}
+	j.setFlag("array", list)
 	return nil
 }
 
@@ -194,7 +267,7 @@ func (j *jobBuilder) readMail(value string) error {
 
 func (j *jobBuilder) readExport(value string) error {
 	j.Export, j.All, j.Unsaid = nil, false, false
-	for name := range strings.SplitSeq(value, ",") {
+	for _, name := range splitExports(value) {
 		switch {
 		case strings.EqualFold(name, "ALL"):
 			j.All = true
@@ -204,6 +277,27 @@ func (j *jobBuilder) readExport(value string) error {
 		}
 	}
 	return nil
+}
+
+// splitExports splits a list at the commas outside quotes. As in sbatch, only quotes around a whole
+// entry are removed.
+func splitExports(list string) (entries []string) {
+	start, quote := 0, byte(0)
+	for i := 0; i <= len(list); i++ {
+		switch {
+		case i == len(list) || list[i] == ',' && quote == 0:
+			entry := list[start:i]
+			if n := len(entry); n >= 2 && entry[0] == entry[n-1] && strings.ContainsAny(entry[:1], `"'`) {
+				entry = entry[1 : n-1]
+			}
+			entries, start = append(entries, entry), i+1
+		case list[i] == quote:
+			quote = 0
+		case quote == 0 && (list[i] == '"' || list[i] == '\''):
+			quote = list[i]
+		}
+	}
+	return entries
 }
 
 func (j *jobBuilder) readDir(value string) error {
@@ -252,7 +346,7 @@ func parseSize(text string) (size, error) {
 	return size{n, unit}, nil
 }
 
-func (s size) times(n int) size { return size{s.n * n, s.unit} }
+func (s size) times(n int) size { return size{s.n * min(n, math.MaxInt/max(s.n, 1)), s.unit} }
 
 func (s size) String() string { return strconv.Itoa(s.n) + s.unit }
 

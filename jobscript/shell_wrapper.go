@@ -2,10 +2,13 @@ package jobscript
 
 import (
 	"fmt"
+	"path"
+	"slices"
 	"strings"
 
 	"github.com/mwqueue/mw/internal/bulk"
 	"github.com/mwqueue/mw/internal/lazyregexp"
+	"github.com/mwqueue/mw/internal/shellsyntax"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -22,19 +25,23 @@ f=$(readlink -f /dev/fd/3); [ -r "$f" ] || f=/dev/fd/3
 // the result of [Script.Slurm], and may be nil.
 func (s Script) Argv(job *Job, args ...string) []string {
 	shell, run := "sh", s.Interpreter
-	if s.Bash() {
+	if job != nil && s.needsBash() {
+		run = withBash(run)
+	}
+	if (Script{Interpreter: run}).Bash() {
 		shell = "bash" // sh would drop exported bash functions, such as "module"
 	}
 	lines := wrapperMarker + wrapperPrologue
 	if job != nil {
-		lines += slurmJobVariables + job.redirect()
+		lines += job.attemptVariables() + job.redirect()
+		if shell == "bash" && moduleCall().Match(s.Text) && !moduleTest().Match(s.Text) {
+			lines += moduleFallback
+		}
 		if srunCall().Match(s.Text) {
 			shell, lines = "bash", lines+srunShim
-			// Run /bin/sh scripts with bash, so that they inherit the srun function. On Slurm
-			// clusters, /bin/sh is usually bash anyway.
-			if len(run) == 1 && run[0] == "/bin/sh" {
-				run = []string{"bash", "--posix"}
-			}
+		}
+		if job.isSbatch && job.has("array") && strings.Contains(strings.Join(args, ""), "{") {
+			lines, args = lines+literalArguments(args), nil
 		}
 	}
 	lines += "exec"
@@ -42,6 +49,16 @@ func (s Script) Argv(job *Job, args ...string) []string {
 		lines += " " + quote(word)
 	}
 	return append([]string{shell, "-c", lines + ` "$f" "$@"`, s.Name}, args...)
+}
+
+// literalArguments returns shell code that sets the script's arguments, so that a worker does not
+// replace the placeholders of job arrays in them.
+func literalArguments(args []string) string {
+	code := "set --"
+	for _, arg := range args {
+		code += " " + strings.ReplaceAll(quote(arg), "{", "{''")
+	}
+	return code + "\n"
 }
 
 // Command returns the script name and arguments from a command built by [Script.Argv]. ok is false
@@ -53,16 +70,45 @@ func Command(argv []string) (words []string, ok bool) {
 	return argv[3:], true
 }
 
-// slurmJobVariables is shell code that sets the Slurm variables that differ per task and attempt.
-// An array element gets a unique numeric job ID, because scripts do arithmetic with it.
-const slurmJobVariables = `n=${MW_TASK_ID#task-}; while [ "${n#0?}" != "$n" ]; do n=${n#0}; done
-if [ "$MW_INDEX" ]; then
-  export SLURM_ARRAY_JOB_ID=$n SLURM_ARRAY_TASK_ID=$MW_INDEX
-  n=$(printf %s%09d $n $MW_INDEX)
+// needsBash reports whether a script for sh uses features of bash. On Slurm clusters, /bin/sh is
+// usually bash. Other shells would print "not found" for a command such as "source", and continue.
+func (s Script) needsBash() bool {
+	words := strings.Fields(strings.Join(s.Interpreter, " "))
+	isSh := slices.ContainsFunc(words, func(word string) bool { return path.Base(word) == "sh" })
+	return isSh && (srunCall().Match(s.Text) || moduleCall().Match(s.Text) || sourceCall().Match(s.Text) ||
+		shellsyntax.BashFeature(string(s.Text), shellsyntax.Host{}) != "")
+}
+
+// withBash replaces sh with bash in POSIX mode, and keeps the interpreter's options.
+func withBash(interpreter []string) []string {
+	words := strings.Fields(strings.Join(interpreter, " "))
+	i := slices.IndexFunc(words, func(word string) bool { return path.Base(word) == "sh" })
+	return append([]string{"bash", "--posix"}, words[i+1:]...)
+}
+
+var (
+	sourceCall = lazyregexp.New(`(?m)^[^#\n]*\bsource\s`)
+	moduleCall = lazyregexp.New(`(?m)^(?:[^#\n]*[;&|(]|[^#\n]*\b(?:then|do|else))?[ \t]*(?:module|ml)[ \t]+[^=\s]`)
+
+	// moduleTest matches a script that is prepared for a machine without environment modules.
+	moduleTest = lazyregexp.New(`\b(?:command -v|type|which|hash)\b.*\b(?:module|ml)\b|\b(?:module|ml)\s.*(?:\|\||2>\s*/dev/null)`)
+)
+
+// moduleFallback is bash code that loads the worker's environment modules if the submitter's shell did
+// not export them. If there are none, "module" ends the script, which would otherwise continue with
+// the wrong programs.
+const moduleFallback = `if ! type module >/dev/null 2>&1; then
+  module() {
+    local init
+    for init in /etc/profile.d/modules.sh /etc/profile.d/lmod.sh /etc/profile.d/z00_lmod.sh; do
+      if [ -r $init ]; then unset -f module ml; . $init; type module >/dev/null 2>&1 || break; module "$@"; return; fi
+    done
+    echo "module $*: this worker has no environment modules: install them, or remove the line" >&2
+    exit 127
+  }
+  export -f module
+  type ml >/dev/null 2>&1 || { ml() { module load "$@"; }; export -f ml; }
 fi
-h=$(uname -n); h=${h%%.*}
-export SLURM_JOB_ID=$n SLURM_JOBID=$n SLURMD_NODENAME=$h SLURM_JOB_NODELIST=$h SLURM_NODELIST=$h
-[ $MW_ATTEMPT = 1 ] || export SLURM_RESTART_COUNT=$((MW_ATTEMPT-1))
 `
 
 // srunCall matches a line that calls srun. singleTaskFlag matches srun's option to run one process.
@@ -102,11 +148,20 @@ export -f srun
 `
 
 // redirect returns shell code that applies the job's --input, --output and --error. As with sbatch,
-// the paths are on the worker's machine, relative to the job's working directory.
+// the paths are on the worker's machine, relative to the job's working directory. Missing directories
+// are created.
 func (j *Job) redirect() string {
 	to, text := ">", ""
 	if j.Append {
 		to = ">>"
+	}
+	if j.umask != "" {
+		text += "umask " + quote(j.umask) + "\n"
+	}
+	for _, dir := range slices.Compact([]string{path.Dir(j.Output), path.Dir(j.Error)}) {
+		if dir != "." && dir != "/dev" {
+			text += "mkdir -p -- " + expandPattern(dir) + "\n"
+		}
 	}
 	if j.Input != "" {
 		text += "exec <" + expandPattern(j.Input) + " || exit\n"

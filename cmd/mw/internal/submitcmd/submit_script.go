@@ -152,6 +152,9 @@ func (s *batchScript) complete(c *cli.Context, spec *task.Spec, e submit.Element
 	if s.job != nil {
 		s.completeJob(c, spec, e)
 	}
+	if names := s.UnsetVariables(s.job, *spec); len(names) > 0 {
+		console.Notef("%s uses scheduler variables that will not be set: %s", s.Name, console.Abbreviate(strings.Join(names, ", "), 400))
+	}
 	if err := spec.Validate(); err != nil {
 		return cmdline.Usagef(c, "%v", err)
 	}
