@@ -79,6 +79,7 @@ type Client struct {
 	singles     coalesce.Coalescer[singleCreate, createResult] // batches single-task submits that have no idempotency key
 	completions coalesce.Coalescer[task.ID, completion]        // batches reads of task results
 	leader      coalesce.Coalescer[struct{}, leaderInfo]       // batches reads of the master's term
+	keyProbes   coalesce.Coalescer[*batch, keyProbe]           // batches the first reads of submits with idempotency keys
 
 	sealKey seal.KeyCache
 
@@ -105,7 +106,7 @@ func Open(cfg Config) (*Client, error) {
 	}
 	c.keyed = newKeyedWriter(&c.index)
 	c.singles.Send, c.singles.Select = sendUnkeyed, selectUnkeyed
-	c.completions.Send, c.leader.Send = readCompletions, readLeaderInfo
+	c.completions.Send, c.leader.Send, c.keyProbes.Send = readCompletions, readLeaderInfo, c.probeKeys
 	return c, nil
 }
 

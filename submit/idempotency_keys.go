@@ -1,6 +1,7 @@
 package submit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -64,10 +65,9 @@ func (sub *submission) findKeys(ctx context.Context, s *coordinator.Session) ([]
 // has created yet.
 func (sub *submission) tasksWithKeys(ctx context.Context, s *coordinator.Session) (map[string]foundTask, snapshot, error) {
 	b := sub.b
-	// Read the version of /tasks before the keys. Any task with a key that is created afterwards
-	// increments that version.
-	v, _, err := sub.c.readSnapshot(ctx, s)
-	if err != nil {
+	probe, err := sub.c.keyProbes.Do(ctx, s, b)
+	v := probe.at
+	if err = cmp.Or(err, probe.err); err != nil {
 		return nil, snapshot{}, err
 	}
 	if b.reusesGeneratedKey && !b.searched.known {
@@ -75,7 +75,7 @@ func (sub *submission) tasksWithKeys(ctx context.Context, s *coordinator.Session
 			return nil, snapshot{}, err
 		}
 	}
-	tasks, err := sub.lookUp(ctx, s, v.gen)
+	tasks, err := sub.lookUp(ctx, s, v.gen, probe.unused)
 	if err != nil {
 		return nil, snapshot{}, err
 	}
@@ -114,6 +114,33 @@ func (sub *submission) tasksWithKeys(ctx context.Context, s *coordinator.Session
 	return tasks, v, nil
 }
 
+// A keyProbe is a snapshot of /tasks, with the idempotency keys that had no znodes after it was read.
+type keyProbe struct {
+	at     snapshot
+	unused map[string]bool // shared by the batches of one probe
+	err    error
+}
+
+// probeKeys checks the keys of several batches in one round trip. It reads the version of /tasks before
+// the keys, because any task with a key that is created afterwards increments that version.
+func (c *Client) probeKeys(ctx context.Context, s *coordinator.Session, batches []*batch) []keyProbe {
+	var keys []string
+	var reads []coordinator.Read
+	for _, b := range batches {
+		for i, key := range b.keys {
+			if b.isCallerKey[i] && task.HasKeyNode(key) {
+				keys, reads = append(keys, key), append(reads, coordinator.ReadExists(task.KeyPath(key)))
+			}
+		}
+	}
+	v, got, err := c.readSnapshot(ctx, s, reads...)
+	p := keyProbe{v, make(map[string]bool, len(keys)), err}
+	for i := 0; i < len(keys) && err == nil; i++ {
+		p.unused[keys[i]] = errors.Is(got[i].Err, coordinator.ErrNoNode)
+	}
+	return slices.Repeat([]keyProbe{p}, len(batches))
+}
+
 // dropExpired deletes the entries with expired keys from the tasks map. The local clock may be
 // wrong, so dropExpired confirms each expiry against the service's time. It obtains that time by
 // incrementing the version of /tasks, and returns the resulting snapshot.
@@ -148,7 +175,7 @@ func fenceUnkeyed(ctx context.Context, s *coordinator.Session, v snapshot) (snap
 // lookUp reads the znodes of the caller's idempotency keys, and returns the tasks that they refer
 // to in the given generation of /tasks. It records the existing key znodes in the batch's nodes
 // field.
-func (sub *submission) lookUp(ctx context.Context, s *coordinator.Session, in generation) (map[string]foundTask, error) {
+func (sub *submission) lookUp(ctx context.Context, s *coordinator.Session, in generation, unused map[string]bool) (map[string]foundTask, error) {
 	b := sub.b
 	var mu sync.Mutex // protects tasks and b.nodes
 	tasks := make(map[string]foundTask)
@@ -156,7 +183,7 @@ func (sub *submission) lookUp(ctx context.Context, s *coordinator.Session, in ge
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(readsInFlight)
 	for i, key := range b.keys {
-		if !b.isCallerKey[i] || !task.HasKeyNode(key) {
+		if !b.isCallerKey[i] || !task.HasKeyNode(key) || unused[key] {
 			continue
 		}
 		g.Go(func() error {

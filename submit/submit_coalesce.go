@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -43,18 +44,45 @@ type keyedWriter struct {
 	index   *taskIndex
 	lock    chan struct{} // holds one element while a transaction is in flight
 	singles coalesce.Coalescer[*singleCreate, createResult]
+
+	written   atomic.Int32              // the version of /tasks that the latest transaction wrote; 0 before the first
+	contended atomic.Pointer[time.Time] // when a transaction last found that another client had changed that version
 }
 
-// keyedGap is the minimum pause between two transactions with idempotency keys while several tasks
-// are waiting to be submitted. Each such transaction invalidates all in-flight create requests from
-// clients of release a6edfd5. The pause gives those clients time to succeed.
-const keyedGap = 10 * time.Millisecond
+// Each transaction with idempotency keys invalidates the in-flight transactions of other clients that
+// have such keys, and all in-flight create requests from clients of release a6edfd5. Pauses give those
+// clients time to succeed.
+const (
+	// keyedGap is the length of a pause. A client pauses only while several tasks are waiting to be submitted.
+	keyedGap = 10 * time.Millisecond
+
+	// keyedBurst is the time between pauses while no other client uses idempotency keys.
+	keyedBurst = 100 * time.Millisecond
+
+	// contendedFor is how long a client pauses after every transaction, once another client has used a key.
+	contendedFor = 5 * time.Second
+)
 
 func newKeyedWriter(index *taskIndex) *keyedWriter {
 	w := &keyedWriter{index: index, lock: make(chan struct{}, 1)}
 	w.singles.Send, w.singles.Select = w.sendSingles, w.selectSingles
-	w.singles.Semaphore, w.singles.MinGap = w.lock, keyedGap
+	w.singles.Semaphore, w.singles.MinGap, w.singles.Burst = w.lock, keyedGap, w.burst
 	return w
+}
+
+func (w *keyedWriter) burst() time.Duration {
+	if at := w.contended.Load(); at != nil && time.Since(*at) < contendedFor {
+		return 0
+	}
+	return keyedBurst
+}
+
+// committed records a transaction that was conditional on the given snapshot.
+func (w *keyedWriter) committed(at snapshot, results []coordinator.OpResult) {
+	if previous := w.written.Swap(results[0].Stat.Version); previous != 0 && previous != at.version {
+		w.contended.Store(new(time.Now()))
+	}
+	w.index.storeSnapshot(at.after(results))
 }
 
 // create sends the transaction of a batch whose idempotency keys were unused at the given snapshot.
@@ -63,7 +91,7 @@ func (w *keyedWriter) create(ctx context.Context, s *coordinator.Session, b *bat
 	// If none of the keys has a znode, a newer snapshot is safe to use: creating a key's znode
 	// fails if another submit has taken the key in the meantime.
 	isFree := !b.needsScan && len(b.nodes) == 0
-	if isFree && at.allKeyed() && len(b.ops) == 1 && len(b.skips) == 0 && !b.checksTerm() {
+	if isFree && at.allKeyed() && len(b.ops) == 1 && len(b.skips) == 0 {
 		one := &singleCreate{b, at}
 		a, err := w.singles.Do(ctx, at.session, one)
 		switch {
@@ -87,7 +115,7 @@ func (w *keyedWriter) create(ctx context.Context, s *coordinator.Session, b *bat
 	}
 	results, err := s.Multi(ctx, b.multi(at)...)
 	if err == nil {
-		w.index.storeSnapshot(at.after(results))
+		w.committed(at, results)
 	}
 	return results, at, err
 }
@@ -122,12 +150,18 @@ func (w *keyedWriter) sendSingles(_ context.Context, s *coordinator.Session, gro
 	for _, one := range group {
 		ops = append(append(ops, one.b.ops...), one.b.keyOps(at)...)
 	}
+	terms := make(map[int32]bool)
+	for _, one := range group {
+		if one.b.checksTerm() && !terms[one.b.term] {
+			terms[one.b.term], ops = true, append(ops, coordinator.CheckOp(task.AssignPath, one.b.term))
+		}
+	}
 	results, err := s.Multi(s.Context(), ops...)
 	if err == nil && len(results) != len(ops) {
 		err = fmt.Errorf("submit: the server returned results for %d of %d operations", len(results), len(ops))
 	}
 	if err == nil {
-		w.index.storeSnapshot(at.after(results))
+		w.committed(at, results)
 	}
 	if m, rejected := errors.AsType[*coordinator.MultiError](err); rejected && m.Index > 0 && len(group) > 1 {
 		err = errRetryAlone

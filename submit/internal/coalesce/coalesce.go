@@ -42,6 +42,11 @@ type Coalescer[Q, A any] struct {
 	// queued.
 	MinGap time.Duration
 
+	// Burst, if not nil, returns how long batches may follow each other before MinGap applies.
+	Burst func() time.Duration
+
+	burstBegan, lastSent time.Time // used only by the goroutine that sends batches
+
 	mu        sync.Mutex // protects the fields below
 	busy      bool       // a goroutine is sending a batch, and will check the queue when it is done
 	contended bool       // the most recent request overlapped with another request
@@ -126,13 +131,12 @@ func (c *Coalescer[Q, A]) pending() int {
 // drain sends batches until the queue is empty. It runs on its own goroutine, so that each caller
 // can return as soon as it has its response.
 func (c *Coalescer[Q, A]) drain() {
-	var lastSent time.Time
 	for n := c.pending(); n > 0; n = c.pending() {
 		if c.Semaphore != nil {
 			c.Semaphore <- struct{}{}
 		}
-		if n > 1 && c.MinGap > 0 {
-			time.Sleep(c.MinGap - time.Since(lastSent))
+		if c.MinGap > 0 {
+			c.pause(n)
 		}
 		if calls, batch := c.nextBatch(); len(calls) > 0 {
 			// Use a background context, because one caller's cancellation must not affect the other
@@ -140,13 +144,23 @@ func (c *Coalescer[Q, A]) drain() {
 			for i, response := range c.Send(context.Background(), calls[0].session, batch) {
 				calls[i].response <- response
 			}
-			lastSent = time.Now()
+			c.lastSent = time.Now()
 		}
 		if c.Semaphore != nil {
 			<-c.Semaphore
 		} else {
 			runtime.Gosched() // lets the callers queue their next requests, as in Do
 		}
+	}
+}
+
+// pause waits for MinGap if n requests are queued and the current burst is over.
+func (c *Coalescer[Q, A]) pause(n int) {
+	if n > 1 && (c.Burst == nil || time.Since(c.burstBegan) >= c.Burst()) {
+		time.Sleep(c.MinGap - time.Since(c.lastSent))
+	}
+	if time.Since(c.lastSent) >= c.MinGap {
+		c.burstBegan = time.Now()
 	}
 }
 

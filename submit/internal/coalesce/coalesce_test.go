@@ -145,3 +145,17 @@ func TestMinGapDelaysOnlyBatchesOfSeveralRequests(t *testing.T) {
 		})
 	}
 }
+
+func TestBurstPostponesMinGap(t *testing.T) {
+	for burst, want := range map[time.Duration]time.Duration{time.Hour: 2 * time.Second, time.Second: 2*time.Second + time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			d := newDoubler()
+			d.Semaphore, d.MinGap, d.Burst = make(chan struct{}, 1), time.Minute, func() time.Duration { return burst }
+			start := time.Now()
+			d.start(t, nil, 0, 1)
+			if _, err := d.Do(t.Context(), nil, 2); err != nil || time.Since(start) != want {
+				t.Errorf("burst %v: Do returned %v after %v, want %v", burst, err, time.Since(start), want)
+			}
+		})
+	}
+}
