@@ -732,3 +732,33 @@ func ExampleSecret() {
 	fmt.Println(task.Wait(ctx))
 	// Output: ann:*** has 13 bytes <nil>
 }
+
+// Middleware reads the labels of a task.
+func ExampleLabels() {
+	var greet = mw.Define[string, string]("greet", mw.Label("team", "web"))
+	mux := mw.NewMux()
+	mux.Use(func(ctx context.Context, _ mw.Info, next mw.Next) error {
+		fmt.Println(mw.Labels(ctx))
+		return next(ctx)
+	})
+	greet.Handle(mux, func(_ context.Context, name string) (string, error) { return "hello " + name, nil })
+	defer serve(mux)()
+
+	task, err := greet.Submit(ctx, client, "ann", mw.Label("tenant", "acme"))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(task.Wait(ctx))
+	// Output:
+	// map[team:web tenant:acme]
+	// hello ann <nil>
+}
+
+// A webhook needs a host that an administrator has allowed.
+func ExampleWebhook() {
+	defer serve(newMux())()
+	_, err := Resize.Submit(ctx, client, Image{}, mw.Webhook("https://hooks.example.com/mw"))
+	fmt.Println(strings.Contains(err.Error(), "mw webhook allow hooks.example.com"))
+	// Output: true
+}

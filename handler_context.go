@@ -103,13 +103,14 @@ type attempt struct {
 	info      Info
 	payload   json.RawMessage
 	secrets   map[string]string
+	labels    map[string]string
 	stepsDir  string // holds the results of the steps that the task depends on
 	result    []byte // the encoded result
 	maxResult int    // size limit for result, in bytes
 }
 
 func newAttempt(kind string, t worker.Task) *attempt {
-	a := &attempt{payload: t.Payload, secrets: t.Secrets, stepsDir: t.Steps, maxResult: MaxResult, info: Info{
+	a := &attempt{payload: t.Payload, secrets: t.Secrets, labels: t.Labels, stepsDir: t.Steps, maxResult: MaxResult, info: Info{
 		ID: string(t.ID), Kind: kind, Attempt: t.Attempt, Key: t.Key, IdempotencyKey: t.IdempotencyKey,
 		Fence: t.Fence, Worker: t.Worker, Deadline: t.Deadline, ScheduledAt: t.ScheduledAt,
 		EndedID: string(t.EndedID), EndedName: t.EndedName, EndedState: State(t.EndedState), EndedOutput: t.EndedOutput,

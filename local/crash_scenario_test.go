@@ -59,6 +59,7 @@ var scenarioSteps = []struct {
 	{"a secret is created, replaced and removed", func(ctx context.Context, _ *scenario, c *submit.Client) error {
 		return errors.Join(c.SetSecret(ctx, "key", "first"), c.SetSecret(ctx, "key", "second"), c.RemoveSecret(ctx, "key"))
 	}},
+	{"webhooks are retried and then fail", deliverWebhooks},
 	{"a held task is released", func(ctx context.Context, _ *scenario, c *submit.Client) error {
 		return submitAndRelease(ctx, c, task.Spec{Key: "held", Handler: "succeed", Held: true})
 	}},

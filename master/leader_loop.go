@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/webhook/outbox"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/master/history"
 	"github.com/mwqueue/mw/master/keys"
@@ -88,6 +89,7 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 	c.wg.Go(func() { watchCounter(term.Context(), c.s, &c.m.counters, log) })
 	c.wg.Go(newCronRunner(c.s, term, log).run)
 	c.wg.Go(l.health.run)
+	c.wg.Go(func() { outbox.Send(c.s, term, log) })
 	c.wg.Go(func() { expireLeases(c.s, term, log) })
 	c.reader = reader{s: c.s, term: term, keys: keeper, retries: l.writer.retries, log: log}
 	log.Info().Int("unread", c.b.Counts().Unexamined).Int("workers", len(c.b.Workers())).Dur("took", time.Since(began)).Msg("elected")
@@ -169,7 +171,7 @@ func (l *leader) send(writing context.Context, moves []board.Move) {
 	}
 	l.writing++
 	w := l.writer
-	w.deaths = l.departures.sending(moves)
+	w.deaths, w.webhooks = l.departures.sending(moves), webhookCandidates(l.b, moves)
 	l.start(func() {
 		outcomes, err := w.executeInTurn(writing, moves)
 		l.written <- writeResult{outcomes: outcomes, err: err}

@@ -29,6 +29,8 @@ type writer struct {
 
 	retries *retryState
 	deaths  map[string]deaths.Record // the records to create along with RemoveList moves, by worker
+
+	webhooks map[board.Unit]bool // see webhookCandidates
 }
 
 // execute writes the moves as one multi. If ZooKeeper rejects a move, execute removes it and all
@@ -46,6 +48,9 @@ func (w writer) execute(ctx context.Context, moves []board.Move) (out []board.Ou
 	hooks, err := w.hooksOf(ctx, moves)
 	if err != nil {
 		return out, err
+	}
+	if hooks.deliveries, err = w.deliveriesOf(ctx, moves); err != nil {
+		return nil, err
 	}
 	for len(moves) > 0 {
 		b := w.batch(moves, hooks, time.Now().UTC())
@@ -66,6 +71,10 @@ func (w writer) execute(ctx context.Context, moves []board.Move) (out []board.Ou
 			return append(out, done...), nil
 		case refused && refusal.Index < len(b.origins) && b.origins[refusal.Index].purpose == createHook:
 			hooks.refused(moves[b.origins[refusal.Index].move].Unit, refusal.Err, w.log)
+		case refused && refusal.Index < len(b.origins) && b.origins[refusal.Index].purpose == createDelivery:
+			u := moves[b.origins[refusal.Index].move].Unit
+			w.log.Error().Str("task", string(u.ID())).Err(refusal.Err).Msg("cannot create the webhook delivery; the task ends without it")
+			delete(hooks.deliveries, u)
 		case refused && refusal.Index < len(b.origins) && b.origins[refusal.Index].purpose == recordDeath:
 			if !w.createDeathsRoot(ctx, refusal.Err) {
 				w.deaths = nil // recovery must not depend on the records
@@ -188,6 +197,7 @@ const (
 	checkWorker purpose = iota
 	createAssignment
 	createHook
+	createDelivery
 	recordDeath
 	other
 	writeSpec
@@ -222,6 +232,9 @@ func (w writer) batch(moves []board.Move, hooks *hooks, now time.Time) *batch {
 			b.add(i, checkWorker, coordinator.CheckOp(task.WorkerPath(m.To), coordinator.AnyVersion))
 		}
 		w.add(b, i, m, now)
+		if op, ok := hooks.deliveries[m.Unit]; ok && finalStatus(&m) != "" {
+			b.add(i, createDelivery, op)
+		}
 		b.add(i, createHook, hooks.ops(m.Unit)...)
 	}
 	b.addStarts(moves)

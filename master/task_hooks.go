@@ -26,6 +26,8 @@ const (
 type hooks struct {
 	data map[board.Unit][]byte
 	skip int // task numbers to skip before each hook
+
+	deliveries map[board.Unit]coordinator.Op // the operations that create webhook deliveries
 }
 
 // hooksOf reads the hooks of all tasks that the given moves will end. It retries until ctx is done

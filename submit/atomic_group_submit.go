@@ -113,6 +113,7 @@ func (t *groupSubmit) submitStart(ctx context.Context, request task.Spec) (*Hand
 	for i, m := range t.members {
 		if t.handles[i] == nil {
 			spec := t.c.owned(ctx, m.Spec)[0]
+			sub.b.webhookHosts = appendWebhookHosts(sub.b.webhookHosts, &spec)
 			sub.b.admission = append(sub.b.admission, backlogTask(&spec, len(spec.Encode())))
 		}
 	}

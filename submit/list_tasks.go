@@ -63,6 +63,9 @@ type Query struct {
 	Queue  string // "default" matches tasks that specify no queue
 	Owner  string
 
+	// Labels is a filter like the above. A task must match all entries; see [task.Spec.HasLabels].
+	Labels []string
+
 	// NoControl omits control requests, such as a request to cancel a task. It also omits workflows,
 	// whose steps represent the same work, unless Workflows or Name is set.
 	NoControl bool
@@ -74,7 +77,7 @@ type Query struct {
 }
 
 func (q Query) hasFilter() bool {
-	return q.Name != "" || q.Queue != "" || q.Owner != "" || len(q.States) > 0
+	return q.Name != "" || q.Queue != "" || q.Owner != "" || len(q.States)+len(q.Labels) > 0
 }
 
 // matchesFinished reports whether q can match finished tasks, and therefore has to search the
@@ -96,7 +99,7 @@ func (q Query) matches(t Task) bool {
 		state = StateRetried
 	}
 	return (q.Name == "" || t.Spec.Name == q.Name) &&
-		(q.Owner == "" || t.Spec.Owner == q.Owner) &&
+		(q.Owner == "" || t.Spec.Owner == q.Owner) && t.Spec.HasLabels(q.Labels) &&
 		(q.Queue == "" || t.Spec.QueueName() == q.Queue && t.Spec.Control == "" && t.Spec.Workflow == nil && t.State != StateUnreadable) &&
 		(len(q.States) == 0 || slices.Contains(q.States, state) || t.Running && slices.Contains(q.States, StateRunning)) &&
 		(!q.NoControl || t.Spec.Control == "" && (t.Spec.Workflow == nil || q.Workflows || q.Name != ""))

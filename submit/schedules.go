@@ -197,6 +197,11 @@ func (c *Client) SetSchedule(ctx context.Context, name string, change func(s *ta
 					return err
 				}
 			}
+			if now.Spec != before.Spec {
+				if err := c.checkWebhooks(ctx, s, now.Spec); err != nil {
+					return err
+				}
+			}
 			return writeSchedule(ctx, s, name, now.Update(data), stat.Version, existing)
 		})
 		if err == nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/caller"
+	"github.com/mwqueue/mw/internal/webhook/outbox"
 	"github.com/mwqueue/mw/task"
 	"golang.org/x/sync/errgroup"
 )
@@ -277,6 +278,9 @@ func (sub *submission) try(ctx context.Context, s *coordinator.Session) ([]task.
 	}
 	if err := sub.checkCapabilities(ctx, s); err != nil {
 		return nil, err
+	}
+	if err := outbox.CheckAllowed(ctx, s, sub.b.webhookHosts); err != nil {
+		return nil, fmt.Errorf("submit: %w", err)
 	}
 	if err := sub.checkCounter(ctx, s, now); err != nil {
 		return nil, err

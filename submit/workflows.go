@@ -36,7 +36,7 @@ func (c *Client) SubmitWorkflow(ctx context.Context, spec task.Spec, reused ...t
 	if err := spec.Validate(); err != nil {
 		return nil, nil, fmt.Errorf("submit: %w", err)
 	}
-	t := &groupSubmit{c: c, members: membersOf(spec.Workflow), handles: make([]*Handle, len(spec.Workflow.Plan)), workflow: &spec}
+	t := &groupSubmit{c: c, members: membersOf(spec.Workflow, spec.Labels), handles: make([]*Handle, len(spec.Workflow.Plan)), workflow: &spec}
 	if !spec.Unique {
 		t.key = spec.Key
 	}
@@ -70,10 +70,10 @@ func (c *Client) SubmitWorkflow(ctx context.Context, spec task.Spec, reused ...t
 }
 
 // membersOf converts a plan to the members of an atomic group.
-func membersOf(w *task.Workflow) []Member {
+func membersOf(w *task.Workflow, labels map[string]string) []Member {
 	members := make([]Member, len(w.Plan))
 	for i, step := range w.Plan {
-		members[i] = Member{Name: step.Name, Spec: step.Spec.WithParams(w.Params), Elements: Elements{step.Values, workflow.Ranges(step.Chosen)}}
+		members[i] = Member{Name: step.Name, Spec: step.Spec.WithParams(w.Params).WithLabels(labels), Elements: Elements{step.Values, workflow.Ranges(step.Chosen)}}
 		for _, a := range step.After {
 			members[i].After = append(members[i].After, MemberAfter{a.Step, a.If})
 		}

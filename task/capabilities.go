@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/internal/owners"
 	"github.com/mwqueue/mw/internal/secret"
 	"github.com/mwqueue/mw/internal/signals"
+	"github.com/mwqueue/mw/internal/webhook"
 )
 
 // Words returns the capabilities of this version of mw: the values that it supports in
@@ -22,7 +23,7 @@ func Words() []string {
 	return []string{"requires", wordStdin, wordQueue, wordAfter, wordRetry, wordOnce, wordExpire, wordHeld, wordNeeds, wordAt, wordHooks, wordHeldWith, WordDrain, WordSchedule, WordArray, bulk.Capability, backlog.Capability,
 		wordEncryptedEnv, wordConstraint, signals.Capability,
 		wordImage, wordGPUShares, wordInputs, wordShell, secret.Capability, WordAfterRetries, cronsyntax.Capability, owners.Capability, lease.Capability, WordWorkflow, wordMaxMemory,
-		ControlEdit, wordDebounce, keylimit.Capability}
+		ControlEdit, wordDebounce, keylimit.Capability, webhook.Capability}
 }
 
 const (
@@ -86,6 +87,7 @@ func (s Spec) WithRequires() Spec {
 		{wordEncryptedEnv, s.EncryptedEnv != ""},
 		{wordConstraint, s.Constraint != "" || s.Exclusive},
 		{signals.Capability, s.Signal != nil},
+		{webhook.Capability, s.usesWebhook()},
 		{WordArray, s.Array != nil},
 		{WordWorkflow, s.needsWorkflows()},
 		{wordHeldWith, s.HeldWith != "" || s.Control == ControlStart},

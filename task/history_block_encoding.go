@@ -20,8 +20,8 @@ type Finished struct {
 	Spec Inline `json:"spec,omitempty"` // the data of the task's znode
 
 	// SpecBytes is the original size of a spec that was too large to keep, and 0 otherwise. Spec
-	// then holds only the fields that listings need: the name, the owner, the queue, the idempotency
-	// key and references to other tasks.
+	// then holds only the fields that listings need: the name, the owner, the queue, the labels, the
+	// idempotency key and references to other tasks.
 	SpecBytes int `json:"spec_bytes,omitempty"`
 
 	Status    Status    `json:"status"`
@@ -104,7 +104,7 @@ func (f *Finished) shortenSpec(limit int) {
 		Control: firstBytes(s.Control, maxFinishedText), Task: ID(firstBytes(string(s.Task), maxFinishedText)),
 		RetryRoot: ID(firstBytes(string(s.RetryRoot), maxFinishedText)), RetryPartial: s.RetryPartial, RetryRemaining: s.RetryRemaining,
 		Workflow: s.Workflow.summary(), StepOf: ID(firstBytes(string(s.StepOf), maxFinishedText)), Step: firstBytes(s.Step, maxFinishedText),
-		Schedule: firstBytes(s.Schedule, maxFinishedText), ScheduledAt: s.ScheduledAt,
+		Schedule: firstBytes(s.Schedule, maxFinishedText), ScheduledAt: s.ScheduledAt, Labels: s.validLabels(),
 	}.Encode())
 }
 

@@ -51,6 +51,9 @@ func (s Spec) Hook(id ID, status Status, attempts int, last Attempt) []byte {
 	hook := *given
 	hook.HookOf, hook.Owner = id, s.Owner
 	hook.ScheduledAt = s.ScheduledAt
+	if hook.Labels == nil {
+		hook.Labels = s.validLabels()
+	}
 	hook.Name = cmp.Or(hook.Name, fmt.Sprintf("%s of %s", kind, id.Short()))
 	hook.Queue = cmp.Or(hook.Queue, s.Queue)
 	hook.Priority = cmp.Or(hook.Priority, MaxPriority)

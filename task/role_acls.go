@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/internal/lease"
 	"github.com/mwqueue/mw/internal/owners"
 	"github.com/mwqueue/mw/internal/secret"
+	"github.com/mwqueue/mw/internal/webhook"
 	"github.com/mwqueue/mw/internal/workerhealth"
 )
 
@@ -141,6 +142,15 @@ var accessTable = []struct {
 	{secret.KeyPath, Access{Read: RoleWorker}},
 	{secret.EnvironmentKeyPath, Access{Read: RoleViewer}},
 	{secret.PrivateEnvironmentKeyPath, Access{Read: RoleWorker}},
+
+	// Only masters may allow hosts and read their secrets. Workers create the deliveries of their tasks.
+	{webhook.Path, Access{Read: RoleViewer, Create: RoleMaster}},
+	{webhook.HostsPath, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
+	{webhook.HostPath("*"), Access{Read: RoleMaster, Write: RoleMaster}},
+	{webhook.Pending.Dir(), Access{Read: RoleViewer, Create: RoleWorker, Delete: RoleMaster}},
+	{webhook.Pending.Dir() + "/*", Access{Read: RoleViewer, Write: RoleMaster}},
+	{webhook.Path + "/*", Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
+	{webhook.Path + "/*/*", Access{Read: RoleViewer}},
 
 	// Only masters may change the store, because it receives the output of every task.
 	{blobstorePath, Access{Read: RoleViewer, Write: RoleMaster, Create: RoleMaster, Delete: RoleMaster}},

@@ -45,6 +45,16 @@ type Spec struct {
 	// of identity. Older masters ignore it.
 	Owner string `json:"owner,omitempty"`
 
+	// Labels holds free metadata, which filters and handlers can read; see [CheckLabel]. Labels do not
+	// affect scheduling. Hooks and steps inherit them.
+	Labels map[string]string `json:"labels,omitempty"`
+
+	// Webhook is a URL to which the master posts the task's final state.
+	Webhook string `json:"webhook,omitempty"`
+
+	// Parent names the task or array element that submitted this task, if the Key was derived from it.
+	Parent ID `json:"parent,omitempty"`
+
 	// Seal proves that Owner submitted the task. A master sets it for a task that arrives with a
 	// token. Changing a field that affects the task's execution invalidates the seal.
 	Seal string `json:"seal,omitempty"`
@@ -288,7 +298,7 @@ func (s Spec) Encode() []byte {
 func (s *Spec) isSimple() bool {
 	return s.Workflow == nil && s.StepOf == "" && s.Step == "" && s.ScheduledAt.IsZero() &&
 		s.EncryptedEnv == "" && s.Constraint == "" && !s.Exclusive && s.Signal == nil &&
-		s.Edited == nil && s.Debounce == nil &&
+		s.Edited == nil && s.Debounce == nil && s.Labels == nil && s.Webhook == "" && s.Parent == "" &&
 		s.Inputs == nil && s.Interpreter == "" && s.Image == "" && s.PathPrefix == "" && s.Secrets == nil &&
 		!s.Unique && s.KeyFor == 0 && s.Env == nil && s.Dir == "" && s.Stdin == nil && s.Timeout == 0 && s.Priority == 0 &&
 		s.Queue == "" && s.On == nil && s.Needs == nil && s.After == nil && !s.Held && s.HeldWith == "" && s.Control == "" &&
@@ -340,7 +350,7 @@ func (s Spec) Validate() error {
 			return fmt.Errorf("task: spec: %w", err)
 		}
 	}
-	if err := cmp.Or(s.validateOwner(), s.validateInputs(), s.validateInterpreter(), s.validateImage(), s.validateGPUShare(), s.validateEnv(), s.validateSecrets(), s.validateSignal(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray(), s.validateWorkflow(), s.validateMaxMemory(), s.validateDebounce()); err != nil {
+	if err := cmp.Or(s.validateOwner(), s.validateLabels(), s.validateWebhook(), s.validateInputs(), s.validateInterpreter(), s.validateImage(), s.validateGPUShare(), s.validateEnv(), s.validateSecrets(), s.validateSignal(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray(), s.validateWorkflow(), s.validateMaxMemory(), s.validateDebounce()); err != nil {
 		return err
 	}
 	return s.validateText()
@@ -382,7 +392,7 @@ func (s Spec) validateEnv() error {
 
 // validateText applies [checkText] to the spec's strings.
 func (s Spec) validateText() error {
-	for _, texts := range [...][]string{{s.Key, s.Shell, s.Handler, s.Name, s.Dir, s.Control, string(s.Task), s.Schedule, s.Step, s.Constraint, s.EncryptedEnv}, s.Argv, s.Requires} {
+	for _, texts := range [...][]string{{s.Key, s.Shell, s.Handler, s.Name, s.Dir, s.Control, string(s.Task), s.Schedule, s.Step, s.Webhook, string(s.Parent), s.Constraint, s.EncryptedEnv}, s.Argv, s.Requires} {
 		for _, text := range texts {
 			if err := checkText(text); err != nil {
 				return err

@@ -58,6 +58,10 @@ type Registration struct {
 	// deleted. They still occupy slots.
 	Stopping int `json:"stopping,omitempty"`
 
+	// Lent is the number of slots whose tasks are waiting for other tasks. The master may assign these
+	// slots again.
+	Lent int `json:"lent,omitempty"`
+
 	// Draining is true if the worker accepts no new tasks and will exit when its running tasks
 	// finish.
 	Draining bool `json:"draining,omitempty"`

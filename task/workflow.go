@@ -184,6 +184,7 @@ func (s Spec) validateWorkflow() error {
 			return fmt.Errorf("task: spec: the step name %.40q is empty or is used twice", step.Name)
 		}
 		names[step.Name] = true
+		step.Spec = step.Spec.WithLabels(s.Labels)
 		if err := step.validate(w); err != nil {
 			return fmt.Errorf("step %.60s: %w", step.Name, err)
 		}

@@ -52,6 +52,9 @@ type Task struct {
 	// element has. Unlike Key, it is never reused.
 	IdempotencyKey string
 
+	// Labels holds a copy of the task's labels.
+	Labels map[string]string
+
 	// After is the path of a directory that holds the results of the task's dependencies, one file
 	// per task or array element. It is "" if the task has no dependencies.
 	After string
@@ -141,7 +144,7 @@ func (w *Worker) runHandler(ctx context.Context, a *attempt, deadline time.Time)
 	t := Task{
 		ID: a.task, Name: a.spec.Name, Key: a.submitKey(), IdempotencyKey: a.idempotencyKey(), Payload: a.spec.Payload, Attempt: a.number,
 		Fence: a.fence, Worker: a.instance, Deadline: deadline, GPUs: a.gpus.IDs,
-		After: a.afterDir, Steps: a.stepsDir(), ScheduledAt: a.spec.ScheduledAt, Array: a.unit != nil, Index: a.index(), Secrets: maps.Clone(a.secrets), state: &state,
+		After: a.afterDir, Steps: a.stepsDir(), ScheduledAt: a.spec.ScheduledAt, Array: a.unit != nil, Index: a.index(), Secrets: maps.Clone(a.secrets), Labels: maps.Clone(a.spec.Labels), state: &state,
 	}
 	if t.EndedID = a.spec.HookOf; t.EndedID != "" {
 		t.EndedName, t.EndedState, t.EndedOutput = a.spec.Env["MW_ENDED_NAME"], task.Status(a.spec.Env["MW_ENDED_STATE"]), a.endedText

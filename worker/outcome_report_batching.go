@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/webhook"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -49,7 +50,7 @@ type report struct {
 	status     task.Status
 	cancelled  bool        // the task was cancelled, so its assignment was renamed; see task.CancelPath
 	assignment *assignment // the assignment's state in the instance that ran the attempt
-	spec       *task.Spec  // used for hooks; nil if the spec was not read or the hook was rejected
+	spec       *task.Spec  // used for hooks and webhooks; nil if the spec was not read
 	skip       int         // how many sequence numbers to skip before creating the hook task
 
 	queuedAt  time.Time     // when the report was queued; zero for a hand-back
@@ -113,7 +114,7 @@ func (r *report) appendOps(ops []coordinator.Op) []coordinator.Op {
 	}
 	if r.status != "" {
 		ops = append(ops, coordinator.CreateOp(task.StatusPath(r.task), []byte(r.status), coordinator.Persistent))
-		ops = append(ops, r.hookOps()...)
+		ops = append(r.appendDelivery(ops), r.hookOps()...)
 	}
 	return ops
 }
@@ -253,6 +254,9 @@ func (i *instance) handBack(list []*assignment) {
 		r := &report{instance: i.name, task: a.task, assignment: a}
 		if a.attempt != nil {
 			r.fence = a.attempt.fence
+			if !a.attempt.cancelled { // the spec has been read
+				r.spec = &a.attempt.spec
+			}
 		}
 		if a.cancelled {
 			r.cancel()
@@ -277,12 +281,15 @@ func (r *report) hookOps() []coordinator.Op {
 	return append(coordinator.PassNumbers(task.TasksPath, r.skip), coordinator.CreateOp(task.PathPrefix, data, coordinator.Sequential))
 }
 
-// hookSize returns an upper bound on the operations and bytes that a hook adds to the report.
+// hookSize returns an upper bound on the operations and bytes that a hook and a webhook add to the report.
 func (r *report) hookSize() (ops, bytes int) {
-	if r.spec == nil || r.spec.OnSuccess == nil && r.spec.OnFailure == nil {
-		return 0, 0
+	if r.hasWebhook() {
+		ops, bytes = 1, webhook.MaxDeliveryBytes
 	}
-	return 1 + 2*r.skip, 2 * task.MaxHook // the hook's spec, plus the details of the finished task
+	if r.spec == nil || r.spec.OnSuccess == nil && r.spec.OnFailure == nil {
+		return ops, bytes
+	}
+	return ops + 1 + 2*r.skip, bytes + 2*task.MaxHook // the hook's spec, plus the details of the finished task
 }
 
 // amendHook adjusts a report after the server rejected the creation of its hook task. If a manually
@@ -294,5 +301,6 @@ func (w reportWriter) amendHook(r *report, err error) {
 		return
 	}
 	w.log.Error().Str("task", string(r.task)).Err(err).Msg("hook task was rejected; finishing the task without it")
-	r.spec = nil
+	spec := *r.spec
+	spec.OnSuccess, spec.OnFailure, r.spec = nil, nil, &spec
 }

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/webhook"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -20,6 +22,7 @@ type reportClient interface {
 	Commit(ctx context.Context, ops ...coordinator.Op) (zxid int64, err error)
 	Exists(ctx context.Context, path string) (coordinator.Stat, bool, error)
 	Children(ctx context.Context, path string) ([]string, coordinator.Stat, error)
+	Get(ctx context.Context, path string) ([]byte, coordinator.Stat, error)
 	Sync(ctx context.Context, path string) error
 }
 
@@ -52,6 +55,9 @@ func (w reportWriter) write(ctx context.Context, batch []*report) (done, rest []
 // and the reports to retry after a delay (later). The caller should retry all other reports
 // immediately.
 func (w reportWriter) tryCommit(ctx context.Context, todo []*report) (done, later []*report) {
+	if err := w.readMissingSpecs(ctx, todo); err != nil {
+		return nil, postpone(todo)
+	}
 	ops := make([]coordinator.Op, 0, reportOps*len(todo))
 	of := make([]int, 0, cap(ops)) // maps each operation to the index of its report
 	for i, r := range todo {
@@ -68,6 +74,9 @@ func (w reportWriter) tryCommit(ctx context.Context, todo []*report) (done, late
 			r.zxid = zxid
 		}
 		return todo, nil
+	case refused && refusal.Index < len(of) && strings.HasPrefix(refusal.Op.Path(), webhook.Path):
+		w.dropDelivery(todo[of[refusal.Index]], refusal.Err)
+		return nil, nil
 	case refused && refusal.Index < len(of):
 		i := of[refusal.Index]
 		return w.amend(ctx, todo[i], refusal.Index-slices.Index(of, i), refusal.Err)

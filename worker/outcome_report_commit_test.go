@@ -114,6 +114,10 @@ func (f *fakeTree) Children(_ context.Context, parent string) ([]string, coordin
 	return names, coordinator.Stat{}, nil
 }
 
+func (f *fakeTree) Get(context.Context, string) ([]byte, coordinator.Stat, error) {
+	return nil, coordinator.Stat{}, nil
+}
+
 func (f *fakeTree) Sync(context.Context, string) error { return nil }
 
 // newFakeTree returns a tree with the tasks 1 to n. Task i is assigned to worker w at zxid 10+i.

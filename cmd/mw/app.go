@@ -58,6 +58,7 @@ func builders() []builder {
 		{"limit", clustercmd.LimitCommand},
 		{"store", clustercmd.StoreCommand},
 		{"secret", clustercmd.SecretCommand},
+		{"webhook", clustercmd.WebhookCommand},
 		{"owner", clustercmd.OwnerCommand},
 		{"audit", clustercmd.AuditCommand},
 		{"cron", submitcmd.CronCommand},

@@ -6,7 +6,7 @@
 //
 //	submitcmd    submit, each, cron
 //	taskcmd      ps, top, status, explain, events, wait, logs, results, report, files, cancel, retry, hold, release
-//	clustercmd   workers, drain, undrain, queue, limit, secret, owner, audit
+//	clustercmd   workers, drain, undrain, queue, limit, secret, webhook, owner, audit
 //	daemoncmd    dev, master, worker, autoscale, guard
 //	servercmd    server, doctor
 //	accesscmd    access

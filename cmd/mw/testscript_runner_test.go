@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 	} else if os.Getenv(apiVariable) != "" {
 		mw = mwOverAPI
 	}
-	testscript.Main(m, map[string]func(){"mw": mw, "container": container, "children": startChildren})
+	testscript.Main(m, map[string]func(){"mw": mw, "container": container, "children": startChildren, "receiver": receiveWebhooks})
 }
 
 // TestScript runs the scripts in testdata/script, which specify the CLI's behavior with real

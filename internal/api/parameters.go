@@ -69,7 +69,7 @@ func ReadParameters(r *http.Request, request any) error {
 		default:
 			texts = r.Header.Values(p.Name)
 		}
-		if err := setParameter(v.FieldByIndex(p.Field.Index), texts); err != nil {
+		if err := setParameter(v.FieldByIndex(p.Field.Index), texts, p.Field.Tag.Get("split") != "no"); err != nil {
 			return fmt.Errorf("%s parameter %s: %w", p.In, p.Name, err)
 		}
 	}
@@ -80,13 +80,16 @@ func ReadParameters(r *http.Request, request any) error {
 }
 
 // setParameter parses a parameter's values into a field. A list may be repeated, comma-separated or
-// both.
-func setParameter(field reflect.Value, texts []string) error {
+// both. If the split parameter is false, commas are part of the values.
+func setParameter(field reflect.Value, texts []string, split bool) error {
 	switch {
 	case len(texts) == 0:
 		return nil
 	case field.Kind() == reflect.Slice:
-		items := strings.Split(strings.Join(texts, ","), ",")
+		items := texts
+		if split {
+			items = strings.Split(strings.Join(texts, ","), ",")
+		}
 		field.Set(reflect.MakeSlice(field.Type(), len(items), len(items)))
 		for i, item := range items {
 			if err := parseValue(field.Index(i), item); err != nil {

@@ -13,6 +13,8 @@ import (
 	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/signals"
+	"github.com/mwqueue/mw/internal/webhook"
+	"github.com/mwqueue/mw/internal/webhook/outbox"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -95,6 +97,7 @@ var sentinels = []struct {
 	{"no_files", http.StatusNotFound, submit.ErrNoFiles},
 	{"no_file", http.StatusNotFound, ErrNoFile},
 	{"no_secret", http.StatusNotFound, submit.ErrNoSecret},
+	{"no_delivery", http.StatusNotFound, outbox.ErrNoDelivery},
 	{"no_limit", http.StatusNotFound, submit.ErrNoLimit},
 	{"no_progress", http.StatusNotFound, submit.ErrNoProgress},
 	{"no_schedule", http.StatusNotFound, submit.ErrNoSchedule},
@@ -102,6 +105,7 @@ var sentinels = []struct {
 	{"no_worker", http.StatusNotFound, submit.ErrNoWorker},
 
 	{"key_used", http.StatusConflict, submit.ErrKeyUsed},
+	{"host_not_allowed", http.StatusConflict, webhook.ErrNotAllowed},
 	{"token_exists", http.StatusConflict, auth.ErrTokenExists},
 	{"has_dependents", http.StatusConflict, submit.ErrHasDependents},
 	{"finished", http.StatusConflict, submit.ErrFinal},

@@ -115,6 +115,7 @@ type Job struct {
 	CPUs           int               `json:"cpus,omitempty" doc:"The number of slots that the job occupies. Default: 1."`
 	Env            map[string]string `json:"env,omitempty"`
 	Secrets        map[string]string `json:"secrets,omitempty"`
+	Labels         map[string]string `json:"labels,omitempty"`
 	ScheduledAt    time.Time         `json:"scheduled_at,omitzero"`
 	Timeout        float64           `json:"timeout,omitempty" doc:"The time limit in seconds, from the job's start."`
 	ExpiresIn      float64           `json:"expires_in,omitempty" doc:"The seconds until the task expires, from this response."`

@@ -145,6 +145,7 @@ type ListQuery struct {
 	Name      string   `query:"name"`
 	Queue     string   `query:"queue"`
 	Owner     string   `query:"owner"`
+	Labels    []string `query:"label" split:"no" doc:"K=V for a label with that value, or K for any value. A task must match all."`
 	Limit     int      `query:"limit" doc:"The size of a page, up to 10,000. Default: 50."`
 	Cursor    task.ID  `query:"cursor" doc:"The \"next\" field of the previous page."`
 	Requests  bool     `query:"requests" doc:"Include control requests, such as a request to cancel a task."`
@@ -154,7 +155,7 @@ type ListQuery struct {
 
 // NewListQuery converts a query to its HTTP form.
 func NewListQuery(q submit.Query) ListQuery {
-	return ListQuery{States: q.States, Name: q.Name, Queue: q.Queue, Owner: q.Owner, Limit: q.Limit, Cursor: q.Before, Requests: !q.NoControl, Workflows: q.Workflows, Brief: q.Brief}
+	return ListQuery{States: q.States, Name: q.Name, Queue: q.Queue, Owner: q.Owner, Labels: q.Labels, Limit: q.Limit, Cursor: q.Before, Requests: !q.NoControl, Workflows: q.Workflows, Brief: q.Brief}
 }
 
 // Query is the inverse of [NewListQuery].
@@ -165,7 +166,7 @@ func (q ListQuery) Query() (submit.Query, error) {
 		}
 	}
 	return submit.Query{
-		States: q.States, Name: q.Name, Queue: q.Queue, Owner: q.Owner,
+		States: q.States, Name: q.Name, Queue: q.Queue, Owner: q.Owner, Labels: q.Labels,
 		Limit: min(q.Limit, MaxBatch), Before: q.Cursor, NoControl: !q.Requests, Workflows: q.Workflows, Brief: q.Brief,
 	}, nil
 }

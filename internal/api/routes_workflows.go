@@ -40,11 +40,15 @@ type Workflow struct {
 	After     List   `json:"after,omitempty" doc:"Start after these tasks have succeeded: IDs, key=K or name=NAME."`
 	OnFailure string `json:"on-failure,omitempty" doc:"A command line that is submitted if the workflow fails."`
 	OnSuccess string `json:"on-success,omitempty" doc:"A command line that is submitted if the workflow succeeds."`
+
+	Label   map[string]Text `json:"label,omitempty" doc:"Labels of the workflow, which its tasks inherit."`
+	Webhook string          `json:"webhook,omitempty" doc:"A URL to which the workflow's final state is posted."`
 }
 
 // Options returns the settings of the whole workflow, as a task with a placeholder handler.
 func (w Workflow) Options() TaskRequest {
-	return TaskRequest{Handler: "workflow", Name: w.Name, Key: w.Key, Unique: w.Unique, Env: w.Params, After: w.After, OnFailure: w.OnFailure, OnSuccess: w.OnSuccess}
+	return TaskRequest{Handler: "workflow", Name: w.Name, Key: w.Key, Unique: w.Unique, Env: w.Params, After: w.After, OnFailure: w.OnFailure, OnSuccess: w.OnSuccess,
+		Label: w.Label, Webhook: w.Webhook}
 }
 
 // SubmittedWorkflow identifies a workflow, and its tasks by name.

@@ -27,7 +27,8 @@ import (
 type TaskRequest struct {
 	Run     json.RawMessage `json:"run,omitempty" doc:"A shell command line, or a list with a program and its arguments. With handler, the handler's argument, which can be any JSON value."`
 	Handler string          `json:"handler,omitempty" doc:"The name of a handler that workers have registered."`
-	Name    string          `json:"name,omitempty" doc:"A label for listings and filters."`
+	Name    string          `json:"name,omitempty" doc:"A name for listings and filters."`
+	Label   map[string]Text `json:"label,omitempty" doc:"Free labels, which filters and handlers can read. They do not select workers."`
 	Env     map[string]Text `json:"env,omitempty" doc:"Environment variables."`
 	Secret  map[string]Text `json:"secret,omitempty" doc:"Environment variables, each with the name of the stored secret that provides its value."`
 	Dir     string          `json:"dir,omitempty" doc:"An absolute working directory on the worker. Default: a scratch directory."`
@@ -75,6 +76,8 @@ type TaskRequest struct {
 	OnFailure string `json:"on-failure,omitempty" doc:"A command line that is submitted if the task fails."`
 	OnSuccess string `json:"on-success,omitempty" doc:"A command line that is submitted if the task succeeds."`
 
+	Webhook string `json:"webhook,omitempty" doc:"A URL to which the final state is posted. An administrator must have allowed its host."`
+
 	Array    List              `json:"array,omitempty" doc:"The element numbers of a job array, such as 1-1000 or 1,5,9-12."`
 	Values   []json.RawMessage `json:"values,omitempty" doc:"The values of a job array, one per element. Elements are numbered from 1. A value replaces {} in a command, or is a handler's argument."`
 	EachFrom List              `json:"each-from,omitempty" doc:"After this task has succeeded, run once for each item in its result: each line, or each entry of a JSON array."`
@@ -88,7 +91,7 @@ func (r TaskRequest) Spec() (spec task.Spec, elements submit.Elements, err error
 		Name: r.Name, Env: texts(r.Env), Secrets: texts(r.Secret), Dir: r.Dir, Image: r.Image, Stdin: r.Stdin, Priority: r.Priority, Held: r.Hold, On: texts(r.On),
 		At: r.At, Delay: task.Duration(r.In), Timeout: task.Duration(r.Timeout), Expire: task.Duration(r.Expire), Grace: task.Duration(r.Grace),
 		Retries: r.Retries, RetryOn: splitCommas(r.RetryOn), FailOn: splitCommas(r.FailOn), AtMostOnce: r.AtMostOnce,
-		OnFailure: r.hook(r.OnFailure), OnSuccess: r.hook(r.OnSuccess),
+		OnFailure: r.hook(r.OnFailure), OnSuccess: r.hook(r.OnSuccess), Labels: texts(r.Label), Webhook: r.Webhook,
 	}
 	spec.Constraint, spec.Exclusive = r.Constraint, r.Exclusive
 	if r.Signal != "" {

@@ -95,6 +95,7 @@ func (d Direct) Summary(ctx context.Context) (Summary, error) {
 	}
 	s.addWarnings(o.Workers, o.Queues)
 	s.addHookWarnings(hooks, o.Tasks)
+	s.Warnings = append(s.Warnings, d.webhookWarnings(ctx)...)
 	return s, ctx.Err()
 }
 

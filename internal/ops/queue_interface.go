@@ -40,6 +40,7 @@ type Queue interface {
 	Cluster
 	Schedules
 	Secrets
+	Webhooks
 	io.Closer
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/caller"
+	"github.com/mwqueue/mw/internal/webhook/outbox"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -193,6 +194,9 @@ type Details struct {
 	Current  *CurrentRun `json:"current,omitempty"`
 	CanRetry bool        `json:"can_retry"`
 
+	// Delivery describes the webhook of a finished task, unless its record has been deleted.
+	Delivery *outbox.Status `json:"webhook_delivery,omitempty"`
+
 	// HookDetails describes the task in the Hook field. It is set if [Lookups].Pending is true.
 	HookDetails *Details `json:"hook_details,omitempty"`
 }
@@ -228,6 +232,9 @@ func (d Direct) Describe(ctx context.Context, id task.ID, with Lookups) (Details
 	now := time.Now()
 	_, notRetryable := retrySpec(t)
 	v := Details{Task: NewTask(t, now), Runs: views(attempts, NewRun), CanRetry: notRetryable == nil}
+	if v.Delivery, err = d.deliveryOf(ctx, t); err != nil {
+		return Details{}, err
+	}
 	switch {
 	case with.Pending && t.Hook != "":
 		v.HookDetails, err = d.describeHook(ctx, t.Hook, with)

@@ -21,13 +21,14 @@ import (
 	"github.com/mwqueue/mw/internal/retries/lookup"
 	"github.com/mwqueue/mw/internal/seal"
 	"github.com/mwqueue/mw/internal/secret"
+	"github.com/mwqueue/mw/internal/webhook"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
 // capabilities lists what remote workers support. The master assigns them no task that requires more.
 var capabilities = []string{"requires", "queue", "retry", "once", "expire", "held", "held_with", "needs", "at", "hooks", "after", task.WordArray, task.WordDrain,
-	task.WordWorkflow, task.WordAfterRetries, blobstore.Capability, secret.Capability, lease.Remote}
+	task.WordWorkflow, task.WordAfterRetries, blobstore.Capability, secret.Capability, webhook.Capability, lease.Remote}
 
 const (
 	maxSlots        = 10_000

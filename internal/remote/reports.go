@@ -12,6 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/webhook"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
 )
@@ -35,6 +36,7 @@ type report struct {
 	uploaded     bool // the blob store has the element's record
 	storeFailure bool // the record of a failed element gets a znode
 	hasStatus    bool // the task's status exists already, or the task was deleted
+	noWebhook    bool // the delivery was rejected, because no host has ever been allowed
 	skip         int  // the sequence numbers to skip before the hook
 }
 
@@ -159,6 +161,9 @@ func (w *Worker) ops(r *report) []coordinator.Op {
 		return ops
 	}
 	ops = append(ops, coordinator.CreateOp(task.StatusPath(r.task), []byte(status), coordinator.Persistent))
+	if prefix, data := r.spec.Delivery(r.task, status, record); data != nil && !r.noWebhook {
+		ops = append(ops, coordinator.CreateOp(prefix, data, coordinator.Sequential))
+	}
 	if hook := r.spec.Hook(r.task, status, number, record); hook != nil {
 		ops = append(ops, coordinator.PassNumbers(task.TasksPath, r.skip)...)
 		ops = append(ops, coordinator.CreateOp(task.PathPrefix, hook, coordinator.Sequential))
@@ -181,6 +186,11 @@ func (w *Worker) commit(ctx context.Context, todo []*report) (stale []string, er
 		var owners []int // the index of each operation's report
 		size := 0
 		for i, r := range todo {
+			if r.cancelled && r.spec.Handler == "" && r.fault == nil { // The webhook of an unstarted job needs its spec.
+				if err := w.load(ctx, r.job); err != nil {
+					return stale, err
+				}
+			}
 			more := w.ops(r)
 			for _, op := range more {
 				size += op.Size()
@@ -213,6 +223,8 @@ func (w *Worker) commit(ctx context.Context, todo []*report) (stale []string, er
 func (w *Worker) amend(ctx context.Context, r *report, path string, cause error) (retry bool, err error) {
 	missing, exists := errors.Is(cause, coordinator.ErrNoNode), errors.Is(cause, coordinator.ErrNodeExists)
 	switch {
+	case strings.HasPrefix(path, webhook.Path):
+		r.noWebhook = true
 	case missing && path == w.path(r.job):
 		retry, r.cancelled = !r.cancelled, true // A cancellation renames the assignment.
 		return retry, nil

@@ -7,7 +7,7 @@ import (
 )
 
 // sharedByRoles lists the packages that the master, the worker and the client may all import.
-const sharedByRoles = "internal/blobstore internal/attempts internal/dependency internal/retries/... internal/workflow coordinator task/... direct httpguard boottime machine metrics internal/certexpiry internal/seal"
+const sharedByRoles = "internal/blobstore internal/attempts internal/dependency internal/retries/... internal/workflow coordinator task/... direct httpguard boottime machine metrics internal/certexpiry internal/seal internal/webhook/outbox"
 
 // importRules limits which packages of this module a package may import. Every rule that matches
 // a package applies to it. Test files are exempt.
@@ -35,6 +35,8 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"master/board", "task task/array master/arrays internal/placement", "the scheduler is pure"},
 	{"internal/placement master/arrays master/schedule values", "task/...", "a pure package needs only the task types"},
 	{"internal/seal", "task coordinator", "seals need only the task types and a session"},
+	{"internal/webhook", "", "the rules of webhooks are pure"},
+	{"internal/webhook/outbox", "coordinator", "the outbox needs only a session"},
 	{"internal/audit", "coordinator task", "the audit log needs only a session"},
 	{"internal/workerhealth", "", "the quarantine policy is pure"},
 	{"task/array access direct jobscript taskfile", "task", "a data format needs only the task types"},

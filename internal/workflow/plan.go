@@ -11,7 +11,7 @@ import (
 // StepSpec returns the spec of a step of the workflow that has the given ID and spec. The idOf
 // function returns the task of another step in the plan.
 func StepSpec(id task.ID, workflow task.Spec, step task.Step, idOf func(step int) task.ID) task.Spec {
-	spec := step.Spec.WithParams(workflow.Workflow.Params)
+	spec := step.Spec.WithParams(workflow.Workflow.Params).WithLabels(workflow.Labels)
 	spec.After = slices.Clip(spec.After)
 	for _, a := range step.After {
 		spec.After = append(spec.After, task.After{Task: idOf(a.Step), If: a.If, Each: a.Each})
@@ -42,7 +42,7 @@ func Recurring(spec task.Spec, values [][]byte, chosen []array.Range) task.Spec 
 		return spec
 	}
 	step := task.Step{Name: "array", Spec: spec, Values: values, Chosen: Chosen(chosen)}
-	return task.Spec{Owner: spec.Owner, Workflow: &task.Workflow{Plan: []task.Step{step}}}
+	return task.Spec{Owner: spec.Owner, Labels: spec.Labels, Workflow: &task.Workflow{Plan: []task.Step{step}}}
 }
 
 // NoResultsFile is the only file in an array's entry in $MW_STEPS if no element has a result.

@@ -71,6 +71,12 @@ func (c *class) mayStart() bool {
 	return c.queue != nil && len(c.unsupported) == 0 && c.queue.isOpen() && c.usage.isOpen() && c.fitsLimits()
 }
 
+// MayRequire reports whether a task requires a capability, or has a spec that has not been read.
+func (b *Board) MayRequire(u Unit, capability string) bool {
+	c := b.units.classOf(u)
+	return c == b.classes.all[unread] || slices.Contains(c.requires, capability)
+}
+
 // A classID is an index into classTable.all.
 type classID uint16
 

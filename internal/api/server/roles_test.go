@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"reflect"
 	"slices"
@@ -76,6 +78,10 @@ var samples = map[string]sample{
 	"setSharedSecret":     {body: `{"value":"` + canary + `"}`},
 	"removeSecret":        {before: `PUT /v1/secrets/alice {"value":"` + canary + `"}`},
 	"removeSharedSecret":  {before: `PUT /v1/shared-secrets/alice {"value":"` + canary + `"}`},
+	"allowWebhookHost":    {name: "localhost:1"},
+	"rotateWebhookSecret": {name: "localhost:1"},
+	"denyWebhookHost":     {name: "localhost:1", before: "PUT /v1/webhooks/hosts/localhost:1"},
+	"retryWebhook":        {target: "webhook"},
 	"registerWorker":      {body: `{"name":"r","handlers":["remote"]}`},
 	"reportJobs":          {body: `{"reports":[]}`},
 	"configureStore":      {body: `{"budget":0}`},
@@ -105,6 +111,10 @@ func TestRoles(t *testing.T) {
 	var w api.SubmittedWorkflow
 	must(0, json.Unmarshal([]byte(f.send("alice", "POST /v1/workflows", `{"params":{"p":"`+canary+`"},"tasks":{"a":{"run":"echo $p",`+private+`}}}`).text), &w))
 	shared["workflow"] = w.ID
+	receiver := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(receiver.Close)
+	f.send("admin", "PUT /v1/webhooks/hosts/"+receiver.Listener.Addr().String(), "")
+	shared["webhook"] = f.run("alice", `{"run":"true","webhook":"`+receiver.URL+"/"+canary+`"}`)
 	for f.send("alice", "GET /v1/tasks/"+shared["running"].Short()+"/progress", "").StatusCode != 200 {
 		<-time.After(10 * time.Millisecond) // The test's timeout is the deadline.
 	}

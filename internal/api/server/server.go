@@ -106,6 +106,7 @@ func New(cfg Config) (*Server, error) {
 	s.routeSchedules()
 	s.routeTokens()
 	s.routeSecrets()
+	s.routeWebhooks()
 	s.routeRemoteWorkers()
 	return s, nil
 }

@@ -106,6 +106,7 @@ func hookFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Category: category, Name: "on-failure", Usage: "submit `CMD` if the task fails and has no retries left; the hook gets the environment variables MW_ENDED_ID, MW_ENDED_NAME, MW_ENDED_STATE, MW_ENDED_EXIT, MW_ENDED_ATTEMPTS and MW_ENDED_OUTPUT (a file)"},
 		&cli.StringFlag{Category: category, Name: "on-success", Usage: "submit `CMD` if the task succeeds"},
+		webhookFlag(category),
 	}
 }
 

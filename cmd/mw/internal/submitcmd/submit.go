@@ -36,9 +36,10 @@ func SubmitCommand() *cli.Command {
 		Flags: slices.Concat([]cli.Flag{
 			&cli.BoolFlag{Name: "detach", Aliases: []string{"d"}, Usage: "print the task's ID and exit without waiting"},
 			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "stream the output while the command runs"},
-			&cli.StringFlag{Name: "name", Usage: "label the task with `NAME`, for listings and \"mw ps --name\""},
+			&cli.StringFlag{Name: "name", Usage: "name the task `NAME`, for listings and \"mw ps --name\""},
 			&cli.StringSliceFlag{Name: "env", Aliases: []string{"e"}, KeepSpace: true, Usage: "set the environment variable `K=V`; K alone copies the value from this shell; repeatable"},
 			secretFlag(),
+			labelFlag(),
 			&cli.StringFlag{Name: "dir", Usage: "use `DIR`, an absolute path on the worker, as the working directory (default: a scratch directory)"},
 			&cli.BoolFlag{Name: "here", Usage: "use the current directory as the working directory; it must also exist on the worker"},
 			&cli.BoolFlag{Name: "stdin", Usage: "send stdin to the command; the limit is 256 KiB unless the cluster has a blob store"},
@@ -89,8 +90,8 @@ immediately, as sbatch does.
 --file submits a workflow: a set of tasks with dependencies (a DAG). Either all
 tasks are submitted or none. --dry-run shows the file format. The exit code
 comes from the first task that fails. --detach prints each task's ID and name.
---name, --key, --unique, --after, --at, --in and hooks apply to the workflow as
-a whole.
+--name, --label, --key, --unique, --after, --at, --in, --webhook and hooks apply
+to the workflow as a whole.
 
 Ctrl-C cancels the task, waits for the command to stop, and exits 130. A second
 Ctrl-C exits without waiting. If --unique matched an existing task, Ctrl-C exits
@@ -300,7 +301,7 @@ func parseSpecArgs(c *cli.Context, argv, args []string) (task.Spec, error) {
 	if spec.Handler == "" && strings.TrimSpace(args[0]) == "" {
 		return spec, cmdline.Usagef(c, "%s needs a command, got an empty string", cmdline.CommandName(c))
 	}
-	if err := cmp.Or(readInputs(c, &spec), readPolicy(c, &spec), readHooks(c, &spec), readResources(c, &spec), readStart(c, &spec)); err != nil {
+	if err := cmp.Or(readInputs(c, &spec), readPolicy(c, &spec), readHooks(c, &spec), readLabels(c, &spec), readWebhook(c, &spec), readResources(c, &spec), readStart(c, &spec)); err != nil {
 		return spec, err
 	}
 	if _, err := parseDependencies(c); err != nil {

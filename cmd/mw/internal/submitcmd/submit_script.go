@@ -254,7 +254,7 @@ func (s *batchScript) readFlags(c *cli.Context) error {
 // such as "env K" for --env K=V. Values with the same result override each other. It returns "" for
 // flags whose values only accumulate.
 func overrideKey(name, value string) string {
-	if !slices.Contains([]string{"env", "secret", "need", "on"}, name) {
+	if !slices.Contains([]string{"env", "secret", "need", "on", "label"}, name) {
 		return ""
 	}
 	k, _, _ := strings.Cut(value, "=")

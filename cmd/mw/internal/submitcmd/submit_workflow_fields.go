@@ -21,7 +21,7 @@ var invocationFlags = []string{"detach", "wait-if-full", "follow", "fetch", "ord
 
 // fieldKinds lists the workflow file fields whose value syntax differs from the corresponding flag.
 var fieldKinds = map[string]taskfile.Kind{
-	"env": taskfile.Pairs, "secret": taskfile.Pairs, "need": taskfile.Pairs, "on": taskfile.Pairs,
+	"env": taskfile.Pairs, "secret": taskfile.Pairs, "need": taskfile.Pairs, "on": taskfile.Pairs, "label": taskfile.Pairs,
 	"after": taskfile.Tasks, "after-any": taskfile.Tasks, "after-failed": taskfile.Tasks, "after-each": taskfile.Tasks,
 	"input": taskfile.List, "each": taskfile.List, "each-from": taskfile.Tasks,
 	"array": taskfile.List, "retry-on": taskfile.List, "fail-on": taskfile.List, // comma-separated in the flag

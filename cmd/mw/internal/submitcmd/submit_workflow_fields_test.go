@@ -54,6 +54,7 @@ func TestFlagsRoundTripThroughWorkflowFile(t *testing.T) {
 		{"--each", "a,b", "--each", "c", "--after-each", "5", "echo {}"},
 		{"--mem", "1G", "--max-mem", "4G", "--retries", "2", "true"},
 		{"--constraint", "a|b", "--exclusive", "--signal", "group:USR1@90", "--timeout", "1h", "true"},
+		{"--label", "a=b,c", "--label", "d=", "--webhook", "https://example.com/hook", "true"},
 		{"--each-from", "7", "echo {name}"},
 		{"--unique", "u", "--in", "2h", "--at-most-once", "--handler", "resize", `{"width":100}`},
 		{"--input", "a,b", "--input", "c d", "--inherit-files", "true"},

@@ -19,7 +19,7 @@ import (
 
 var (
 	// topLevelFields lists the task fields that a workflow file can also set for the whole workflow.
-	topLevelFields = []string{"name", "unique", "on-failure", "on-success"}
+	topLevelFields = []string{"name", "unique", "label", "on-failure", "on-success", "webhook"}
 
 	// workflowFlags lists the task flags that apply to the whole workflow if they accompany --file.
 	workflowFlags = append([]string{"after", "after-any", "after-failed", "at", "in"}, topLevelFields...)
@@ -93,12 +93,12 @@ func (w *workflowFile) readOptions(c *cli.Context, format taskfile.Format) (err 
 	values := slices.DeleteFunc(flagValues(c, format), func(v taskfile.Value) bool {
 		return !slices.Contains(workflowFlags, v.Field) || !isTyped(c, v.Field)
 	})
-	has := func(field string) bool {
-		return slices.ContainsFunc(values, func(v taskfile.Value) bool { return v.Field == field })
-	}
 	for _, v := range w.file.Values {
-		if !has(v.Field) {
+		switch i := slices.IndexFunc(values, func(flag taskfile.Value) bool { return flag.Field == v.Field }); {
+		case i < 0:
 			values = append(values, v)
+		case v.Field == "label": // The last value of each label applies.
+			values[i].Texts = slices.Concat(v.Texts, values[i].Texts)
 		}
 	}
 	if w.flags, err = withFlags(c, values); err != nil {
@@ -127,6 +127,10 @@ func (w *workflowFile) readOptions(c *cli.Context, format taskfile.Format) (err 
 			s.OnFailure = given.OnFailure
 		case "on-success":
 			s.OnSuccess = given.OnSuccess
+		case "label":
+			s.Labels = given.Labels
+		case "webhook":
+			s.Webhook = given.Webhook
 		case "at", "in":
 			s.At, s.Delay = given.At, given.Delay
 		}

@@ -227,6 +227,8 @@ func printStatus(w io.Writer, t ops.Details, env bool) error {
 	if w := t.Spec.Workflow; w != nil {
 		field("params", console.Abbreviate(console.FormatPairs(w.Params), 400))
 	}
+	field("labels", console.FormatPairs(t.Spec.Labels))
+	field("parent", console.Abbreviate(string(t.Spec.Parent), 70))
 	field("step", stepText(t.Spec))
 	field("schedule", t.Spec.Schedule)
 	field("scheduled", timestampText(t.Spec.ScheduledAt))
@@ -263,6 +265,7 @@ func printStatus(w io.Writer, t ops.Details, env bool) error {
 	field("on success", view.HookText(t.Task, t.Spec.OnSuccess))
 	field("on failure", view.HookText(t.Task, t.Spec.OnFailure))
 	field("hook state", hookStateText(t))
+	field("webhook", webhookText(t, time.Now()))
 	field("hook of", string(t.Spec.HookOf))
 	for _, a := range t.Runs {
 		field("attempt "+strconv.Itoa(a.Number), attemptText(a.Attempt))

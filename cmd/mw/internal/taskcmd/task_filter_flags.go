@@ -29,7 +29,7 @@ type selector struct {
 	defaultStates []string // states matched without --state; nil means all
 
 	singleID  bool // accept only one ID
-	needsName bool // fail if no task has the name that --name gives
+	needsName bool // fail if no task has the name that --name gives, or the labels of --label
 	distinct  bool // without --state, match each piece of work once; see [ops.Direct.Distinct]
 
 	prompt string // confirmation prompt for many tasks; "" disables it
@@ -38,11 +38,12 @@ type selector struct {
 // confirmThreshold is the number of matching tasks above which a command asks for confirmation.
 const confirmThreshold = 100
 
-// filterFlags returns the flags that filter tasks by state, name, queue and owner.
+// filterFlags returns the flags that filter tasks by state, name, label, queue and owner.
 func filterFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringSliceFlag{Name: "state", Aliases: []string{"s"}, Usage: "match only tasks in `STATE`; repeatable or comma-separated"},
 		&cli.StringFlag{Name: "name", Usage: "match only tasks named `NAME`"},
+		&cli.StringSliceFlag{Name: "label", KeepSpace: true, Usage: "match only tasks with the label `K=V`; K alone matches any value; repeatable"},
 		&cli.StringFlag{Name: "queue", Usage: "match only tasks in the queue `NAME`"},
 		&cli.StringFlag{Name: "user", Aliases: []string{"u"}, Usage: "match only tasks owned by `NAME`"},
 		&cli.BoolFlag{Name: "mine", Usage: "match only your own tasks"},
@@ -142,6 +143,9 @@ func (s selector) open(c *cli.Context) (selection, ops.Queue, error) {
 	if err == nil && s.needsName && q.Name != "" && len(selected.IDs) == 0 {
 		err = checkName(c.Context, client, q.Name)
 	}
+	if err == nil && s.needsName && len(q.Labels) > 0 && len(selected.IDs) == 0 {
+		err = checkLabels(c.Context, client, q.Labels)
+	}
 	if err != nil {
 		client.Close()
 		return selection{}, nil, err
@@ -185,6 +189,14 @@ func checkName(ctx context.Context, client ops.Queue, name string) error {
 	return cmdline.WithHint(fmt.Errorf("no task is called %q", name), `"mw ps" lists the tasks and their names`)
 }
 
+// checkLabels is like checkName, for label selectors.
+func checkLabels(ctx context.Context, client ops.Queue, selectors []string) error {
+	for _, err := range client.All(ctx, submit.Query{Labels: selectors, NoControl: true, Brief: true}) {
+		return err
+	}
+	return fmt.Errorf("no task has the labels %q", strings.Join(selectors, " "))
+}
+
 // withRetriesFlag returns the flag that makes a task ID count retries.
 func withRetriesFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "with-retries", Usage: "count the retries of a task that is given by ID"}
@@ -197,13 +209,19 @@ func countsRetries(c *cli.Context, i int) bool {
 
 // hasFilters reports whether the command line selects tasks by filter.
 func hasFilters(c *cli.Context) bool {
-	return len(c.StringSlice("state")) > 0 || c.IsSet("name") || c.IsSet("queue") || c.IsSet("user") || c.Bool("mine") || c.Bool("all")
+	return len(c.StringSlice("state"))+len(c.StringSlice("label")) > 0 || c.IsSet("name") || c.IsSet("queue") || c.IsSet("user") || c.Bool("mine") || c.Bool("all")
 }
 
 // parseFilters builds a query from the flags that filterFlags defines. The allowed parameter lists
 // the valid values of --state.
 func parseFilters(c *cli.Context, allowed []string) (submit.Query, error) {
-	q := submit.Query{Name: c.String("name"), Queue: c.String("queue")}
+	q := submit.Query{Name: c.String("name"), Queue: c.String("queue"), Labels: c.StringSlice("label")}
+	for _, selector := range q.Labels {
+		name, value, _ := strings.Cut(selector, "=")
+		if err := task.CheckLabel(name, value); err != nil {
+			return q, cmdline.Usagef(c, "--label: %v", err)
+		}
+	}
 	if c.IsSet("queue") {
 		if err := task.CheckQueue(q.Queue); err != nil {
 			return q, cmdline.Usagef(c, "--queue: %v", err)
