@@ -35,6 +35,12 @@ type Array struct {
 	Together int `json:"together,omitempty"`
 	MaxFails int `json:"max_fails,omitempty"`
 
+	// FinishRunning lets the running elements finish when MaxFails is reached.
+	FinishRunning bool `json:"finish_running,omitempty"`
+
+	// Interval is the minimum time between the starts of two elements.
+	Interval Duration `json:"interval,omitempty"`
+
 	// Values indexes the znodes that store the elements' values: Values[k] is the position of the
 	// first element in znode k. If Values is empty, an element's number serves as its value.
 	Values []int `json:"values,omitempty"`
@@ -117,8 +123,8 @@ func (a Array) validate() error {
 	switch {
 	case a.Count < 1 || a.Count > MaxElements:
 		return fmt.Errorf("task: spec: the array has %d elements, must be from 1 to %d", a.Count, MaxElements)
-	case a.First < 0 || a.Step < 0 || a.Together < 0 || a.MaxFails < 0:
-		return errors.New(`task: spec: the array fields "first", "step", "together" and "max_fails" must not be negative`)
+	case a.First < 0 || a.Step < 0 || a.Together < 0 || a.MaxFails < 0 || a.Interval < 0:
+		return errors.New(`task: spec: the array fields "first", "step", "together", "max_fails" and "interval" must not be negative`)
 	case a.First > MaxElementNumber || a.Step > MaxElementNumber || a.Count-1 > (MaxElementNumber-a.First)/a.step():
 		return fmt.Errorf("task: spec: an array's element numbers must not exceed %d", MaxElementNumber)
 	case len(a.Values) > MaxValueBlocks:
@@ -147,4 +153,15 @@ func (s Spec) validateArray() error {
 		return fmt.Errorf("task: spec: %d retries requested, but an array allows at most %d", s.Retries, MaxArrayRetries)
 	}
 	return s.Array.validate()
+}
+
+// SlotPlaceholder stands for a number in the command of an array. The number is at least 1, and is
+// unique among the array's elements that are running on one worker.
+const SlotPlaceholder = "{%}"
+
+// wordPacing is the capability for [Array].Interval, [Array].FinishRunning and [SlotPlaceholder].
+const wordPacing = "pacing"
+
+func (s Spec) needsPacing() bool {
+	return s.Array != nil && (s.Array.Interval > 0 || s.Array.FinishRunning || strings.Contains(s.Shell+" "+strings.Join(s.Argv, " "), SlotPlaceholder))
 }

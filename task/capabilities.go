@@ -23,7 +23,7 @@ func Words() []string {
 	return []string{"requires", wordStdin, wordQueue, wordAfter, wordRetry, wordOnce, wordExpire, wordHeld, wordNeeds, wordAt, wordHooks, wordHeldWith, WordDrain, WordSchedule, WordArray, bulk.Capability, backlog.Capability,
 		wordEncryptedEnv, wordConstraint, signals.Capability,
 		wordImage, wordGPUShares, wordInputs, wordShell, secret.Capability, WordAfterRetries, cronsyntax.Capability, owners.Capability, lease.Capability, WordWorkflow, wordMaxMemory,
-		ControlEdit, wordDebounce, keylimit.Capability, webhook.Capability}
+		ControlEdit, wordDebounce, keylimit.Capability, webhook.Capability, wordPacing}
 }
 
 const (
@@ -89,6 +89,7 @@ func (s Spec) WithRequires() Spec {
 		{signals.Capability, s.Signal != nil},
 		{webhook.Capability, s.usesWebhook()},
 		{WordArray, s.Array != nil},
+		{wordPacing, s.needsPacing()},
 		{WordWorkflow, s.needsWorkflows()},
 		{wordHeldWith, s.HeldWith != "" || s.Control == ControlStart},
 	} {

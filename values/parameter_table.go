@@ -120,6 +120,21 @@ func listTable(name string, values []string) *Table {
 	}}
 }
 
+// FromRows returns a table with the given rows. If no column has a name, a row may have fewer values
+// than there are columns.
+func FromRows(columns []string, rows [][]string) *Table {
+	return &Table{Columns: columns, count: len(rows), start: func() rowIter {
+		rest := rows
+		return func() (row []string, err error) {
+			if len(rest) == 0 {
+				return nil, io.EOF
+			}
+			row, rest = rest[0], rest[1:]
+			return row, nil
+		}
+	}}
+}
+
 // Cross returns the Cartesian product of the tables, with the last table varying fastest. The first
 // table is streamed and may have any length. Later tables that come from a reader are held in
 // memory.

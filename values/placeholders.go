@@ -60,7 +60,7 @@ func FitShell(line string, columns []string) (string, error) {
 			return fmt.Errorf("$%s is ambiguous: it is a shell variable, and %[1]s is also a placeholder; write one of them differently", r.text)
 		case strings.HasSuffix(before, `\`):
 			return fmt.Errorf(`\%s does not escape the placeholder: for literal braces, write { } with a space, or '{''}'`, r.text)
-		case inArithmetic(before):
+		case inArithmetic(before) && r.column != elementNumber && r.column != slotNumber:
 			return fmt.Errorf("%s is inside $(( … )), where the shell could execute the value: if all values are numbers, begin the line with v=%[1]s; and write v here", r.text)
 		}
 		return nil
@@ -91,7 +91,7 @@ func evaluatingConstruct(line string, columns []string) string {
 		row[key] = ""
 	}
 	value, _ := json.Marshal(row) // a map of strings is always valid
-	one, _ := array.Fill(task.Spec{Shell: strings.ReplaceAll(line, "{#}", "1"), Array: &task.Array{Count: 1}}, 0, value)
+	one, _ := array.Fill(task.Spec{Shell: strings.NewReplacer("{#}", "1", task.SlotPlaceholder, "1").Replace(line), Array: &task.Array{Count: 1}}, 0, value)
 	return shellsyntax.Evaluates(one.Shell, "MW_ARG_")
 }
 
@@ -148,13 +148,14 @@ func (f *rewriter) rewrite(text string, validate func(before string, r placehold
 // A placeholder is a parsed replacement string, such as {2/.}.
 type placeholder struct {
 	text     string // as written in the command
-	column   int    // zero-based index, allColumns or elementNumber
+	column   int    // zero-based index, allColumns, elementNumber or slotNumber
 	modifier string // ".", "/", "//", "/." or empty
 }
 
 const (
 	allColumns    = -1 // {}
 	elementNumber = -2 // {#}
+	slotNumber    = -3 // {%}
 )
 
 // identifier matches a word that is clearly meant as a column name when it appears in braces.
@@ -178,7 +179,7 @@ func parsePlaceholder(s string, columns []string) (r placeholder, err error) {
 	case inner == "#":
 		return placeholder{text: s[:end+1], column: elementNumber}, nil
 	case inner == "%":
-		return r, errors.New("{%} is not supported, because worker slots have no numbers: to give each element its own GPU, use --gpus 1")
+		return placeholder{text: s[:end+1], column: slotNumber}, nil
 	case len(inner) > 1 && inner[0] == '=' && strings.HasSuffix(inner, "="):
 		return r, errors.New("{= … =} is not supported, because mw does not evaluate Perl: write a script and call it with {}")
 	}
@@ -261,6 +262,8 @@ func (r placeholder) canonical(columns []string) string {
 	switch r.column {
 	case elementNumber:
 		return "{#}"
+	case slotNumber:
+		return task.SlotPlaceholder
 	case allColumns:
 		return "{" + r.modifier + "}"
 	}

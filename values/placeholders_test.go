@@ -42,7 +42,6 @@ func TestInvalidPlaceholdersAreRejected(t *testing.T) {
 		{word: "{sed}", columns: []string{"lr", "seed"}, want: "there is no column for {sed}, only lr, seed. To pass {sed} to the command literally, write { sed }"},
 		{word: "{lr}", columns: []string{"lr", "lr"}, want: "{lr}: columns 1 and 2 both have this name: rename one, or write {1}"},
 		{word: "{1}", columns: []string{"", "1"}, want: "name of column 2 and the position of another"},
-		{word: "{%}", columns: []string{""}, want: "--gpus 1"},
 		{word: "{= s/a/b/ =}", columns: []string{""}, want: "Perl"},
 		{word: "a{}", columns: []string{"", ""}, want: `"a{}" has room for one value, but each element has 2: write {1}, {2}, …`},
 	}

@@ -34,6 +34,7 @@ const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bi
 //	MW_AFTER     a directory with the results of the task's dependencies, if any
 //	MW_REPORT    a socket for progress reports; see package progress
 //	MW_INDEX     the index of an array element; see package array
+//	MW_SLOT      the job slot of an array element; see elementSlots
 //	MW_DEADLINE  the attempt's deadline in RFC 3339 format, if any
 //
 // A step also gets MW_WORKFLOW_ID and MW_STEPS, and a scheduled task gets MW_SCHEDULED_TIME.
@@ -82,7 +83,7 @@ func environ(base []string, a *attempt, dir string, deadline time.Time) []string
 		}
 	}
 	if a.unit != nil {
-		env = append(env, "MW_INDEX="+strconv.Itoa(a.index()))
+		env = append(env, "MW_INDEX="+strconv.Itoa(a.index()), "MW_SLOT="+strconv.Itoa(a.unit.slot))
 	}
 	return dedupEnv(append(env,
 		"MW_ATTEMPT="+strconv.Itoa(a.number), "MW_FENCE="+strconv.FormatInt(a.fence, 10), "MW_QUEUE="+a.spec.QueueName(),

@@ -22,6 +22,7 @@ import (
 type unit struct {
 	assigned turns.Assigned
 	turn     *turns.Turn // set when the unit gets a slot
+	slot     int         // see elementSlots
 }
 
 // cancelledElements returns the element ranges that the master has cancelled. names lists the
@@ -58,7 +59,9 @@ func (w *Worker) runUnit(ctx context.Context, u *attempt, values *turns.Values) 
 		w.handling.Add(1)
 		defer w.handling.Add(-1)
 	}
-	u.element = u.unit.assigned.Unit.First
+	slot, release := w.unitSlots.take(u.task)
+	defer release()
+	u.unit.slot, u.element = slot, u.unit.assigned.Unit.First
 	u.number = 1
 	if u.assigned.Marked() { // Mirror the start mark that turns.Turn writes to the assignment before each element.
 		u.assigned.Started, u.assigned.Alone = time.Now().UnixMilli(), u.assigned.Suspect()
@@ -123,7 +126,7 @@ func (w *Worker) runElement(next turns.Element, u *attempt, values *turns.Values
 				return back, cmp.Or(neverRanIf(next.Context), err)
 			}
 			if err == nil {
-				a.spec, err = fillElement(a.spec, next.Position, value)
+				a.spec, err = fillElement(fillSlot(a.spec, u.unit.slot), next.Position, value)
 			}
 		} else if !errors.Is(err, turns.ErrNoValue) { // the element was aborted
 			return back, nil

@@ -62,6 +62,7 @@ type Worker struct {
 	retries       lookup.Finder // finds the retries of dependencies
 
 	guardDeaths elementCounter
+	unitSlots   elementSlots
 	stats       stats
 	failures    failureLog
 	traces      *trace.Exporter // nil if tracing is disabled

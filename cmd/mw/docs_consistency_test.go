@@ -64,7 +64,9 @@ func TestEveryDocumentedFlagExists(t *testing.T) {
 	}
 	for _, c := range everyCommand(newApp().Commands) {
 		for _, f := range c.Flags {
-			known["--"+f.Names()[0]] = true
+			for _, name := range f.Names() {
+				known["--"+name] = true
+			}
 		}
 	}
 	flag := regexp.MustCompile("[ `(]--[a-z-]*")

@@ -45,6 +45,9 @@ func (p *planner) assignElements(u Unit, r *record, i int) {
 	} else if slices.Contains(p.capacities[i].reg.Knows, lease.Remote) {
 		most = min(most, maxRemoteRange)
 	}
+	if a.interval > 0 || a.finishRunning { // the master decides about every start
+		most = min(most, 1)
+	}
 	next, ok := a.Next(most, p.slotsFor(c, a.maxRanges))
 	if !ok {
 		a.dirty = a.dirty || !a.HasNext() // the array may be complete, and no move follows that would mark it dirty
@@ -66,7 +69,9 @@ func (p *planner) assignElements(u Unit, r *record, i int) {
 	vr := b.add(v)
 	vr.readAt, vr.deaths = b.clock.elapsed(), uint16(next.Lost)
 	a.assigning++
-	a.lastAssigned = b.clock.now
+	if a.lastAssigned = b.clock.now; a.interval > 0 {
+		a.nextStart = b.clock.now.Add(a.interval)
+	}
 	m := Move{Kind: Assign, Unit: v, Letters: next.Letters, Failed: next.Failed, Spec: b.specs.byUnit[u]}
 	p.bind(&m, i, next.Lost)
 	p.add(m)

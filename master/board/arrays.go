@@ -49,6 +49,10 @@ type activeArray struct {
 	maxRanges    int       // the spec's limit on concurrently running elements; 0 means unlimited
 	lastAssigned time.Time // when a range was last assigned in this term
 
+	interval      time.Duration // the spec's minimum time between two assignments
+	nextStart     time.Time     // no range is assigned before this time; zero once it has passed
+	finishRunning bool          // the failure limit does not cancel running elements
+
 	failures arrayFailures
 
 	wasRead     bool // the lastWaiting field is valid
@@ -148,6 +152,7 @@ func (t *arrayTable) alarmOf(a *activeArray) (at time.Time) {
 		}
 	}
 	earliest(a.due)
+	earliest(a.nextStart)
 	if a.Array == nil && !a.beingRead {
 		earliest(a.parkedUntil)
 	}
@@ -192,7 +197,7 @@ func (t *arrayTable) updateQueue(u Unit, r *record, a *activeArray) {
 // hasNext reports whether another range of the array may be assigned.
 func (a *activeArray) hasNext() bool {
 	hasUnsentOrder := slices.ContainsFunc(a.endRequests, func(e endRequest) bool { return !e.sent })
-	return !hasUnsentOrder && (a.maxRanges == 0 || a.ranges < a.maxRanges) && a.HasNext() && !a.awaitsReport() && !a.TooManyFailed()
+	return !hasUnsentOrder && a.nextStart.IsZero() && (a.maxRanges == 0 || a.ranges < a.maxRanges) && a.HasNext() && !a.awaitsReport() && !a.TooManyFailed()
 }
 
 // awaitsReport reports whether a range's assignment is gone although its last report has not been
@@ -275,6 +280,9 @@ func (p *planner) advanceArrays() {
 		}
 		a := t.byTask[seq]
 		a.dirty, a.due = false, time.Time{}
+		if !t.clock.now.Before(a.nextStart) {
+			a.nextStart = time.Time{}
+		}
 		p.advanceArray(Unit{Task: seq}, a)
 	}
 }
@@ -297,7 +305,7 @@ func (p *planner) advanceArray(u Unit, a *activeArray) {
 		return
 	}
 	a.Resume(b.clock.serviceNow())
-	if a.TooManyFailed() {
+	if a.TooManyFailed() && !(a.finishRunning && a.ranges > 0) {
 		a.addEndRequest(endRequest{unit: allElements(u), letter: array.Cancelled})
 	}
 	p.executeEndRequests(a)
@@ -388,6 +396,10 @@ func (b *Board) elementsRead(u Unit, answer Answer) {
 	a.generation++
 	b.observeParts(u, a, answer.Elements.Parts)
 	a.missing, a.maxRanges = 0, answer.Spec.Array.Together
+	a.interval, a.finishRunning = time.Duration(answer.Spec.Array.Interval), answer.Spec.Array.FinishRunning
+	if a.interval > 0 && a.lastAssigned.IsZero() && (a.ranges > 0 || a.Waiting() < a.Counts().All()) { // the previous master may have just assigned an element
+		a.nextStart = b.clock.now.Add(a.interval)
+	}
 	for i := range a.endRequests { // Reapply the end requests, because their effects may not have been saved.
 		e := &a.endRequests[i]
 		a.End(e.unit.Elements(), e.letter)

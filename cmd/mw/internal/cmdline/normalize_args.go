@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/parallel"
 	"github.com/urfave/cli/v2"
 )
 
@@ -50,6 +51,9 @@ func NormalizeArgs(app *cli.App, argv []string) []string {
 		}
 		if len(commands) == 0 && isHelp(word) {
 			return append(line, word) // Drop the remaining words, which urfave/cli would treat as a help topic.
+		}
+		if command == "each" {
+			word = parallel.CanonicalFlag(word)
 		}
 		words, wants := SplitShortFlags(flags, word)
 		line, rest = append(line, words...), rest[1:]
@@ -179,11 +183,21 @@ func FlagsFirst(c *cli.Context) []string {
 func MisplacedFlag(c *cli.Context, program []string) string {
 	for _, word := range program[min(1, len(program)):] {
 		name, _, _ := strings.Cut(strings.TrimPrefix(word, "--"), "=")
-		if strings.HasPrefix(word, "--") && len(name) > 1 && FlagByName(c.Command.Flags, name) != nil {
+		if strings.HasPrefix(word, "--") && len(name) > 1 && isOwnFlag(FlagByName(c.Command.Flags, name)) {
 			return "--" + name
 		}
 	}
 	return ""
+}
+
+// ParallelCategory is the help category of the flags that "mw each" shares with GNU parallel.
+const ParallelCategory = "GNU parallel"
+
+// isOwnFlag reports whether f exists and is specific to mw. Many programs have flags with the same names
+// as GNU parallel's, such as --verbose and --resume.
+func isOwnFlag(f cli.Flag) bool {
+	categorized, ok := f.(cli.CategorizableFlag)
+	return f != nil && !(ok && categorized.GetCategory() == ParallelCategory)
 }
 
 // WarnMisplacedFlag prints a warning if a program's arguments contain a flag that was probably

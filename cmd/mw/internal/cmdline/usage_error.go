@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/internal/lazyregexp"
+	"github.com/mwqueue/mw/internal/parallel"
 	"github.com/urfave/cli/v2"
 )
 
@@ -57,6 +58,8 @@ func unknownFlag(c *cli.Context, name string) string {
 	}
 	equivalent, similar := suggestFrom(FlagSuggestions, name, names), ClosestName(name, names)
 	switch {
+	case CommandName(c) == "each" && parallel.Hint(name) != "" && !hasScriptFlag(c):
+		return text + "; " + parallel.Hint(name)
 	case equivalent != "" && hasScriptFlag(c):
 		return fmt.Sprintf("%s; use %s, or put the script's own arguments after --", text, FlagWithDashes(equivalent))
 	case equivalent != "":
@@ -71,6 +74,8 @@ func unknownFlag(c *cli.Context, name string) string {
 		return text + `; use --array 1-100%4 to run 4 elements of a job array at a time, or --need with a concurrency limit (see "mw limit")`
 	case similar != "":
 		return fmt.Sprintf("%s; did you mean %s?", text, FlagWithDashes(similar))
+	case CommandName(c) == "each":
+		return text + "; if it is an option of GNU parallel or xargs, mw has no equivalent"
 	}
 	return text
 }

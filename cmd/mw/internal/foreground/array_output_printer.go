@@ -2,6 +2,7 @@ package foreground
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -35,12 +36,21 @@ type ElementPrinter struct {
 	Tag        bool // prefix each line with the element's value
 	ShowValues bool // include the element's value in failure notices
 
+	Record Recorder // may be nil
+
 	missing  []array.Range // elements whose output no worker returned; unsorted
 	partial  int           // number of elements with incomplete output
 	warnings int           // number of elements with a warning
 	Named    int           // number of failed elements reported so far
 	warned   bool          // an unreachable worker has been reported
 }
+
+// A Recorder is called for each element, and must call print once.
+type Recorder func(e ops.ElementOutput, print PrintFunc) error
+
+// A PrintFunc prints an element's output, and copies it to the given writers. It reports whether the
+// output was complete.
+type PrintFunc func(stdout, stderr io.Writer) (complete bool, err error)
 
 // Follow prints each element's output as the element finishes, and returns when the array has
 // finished.
@@ -90,7 +100,10 @@ func (p *ElementPrinter) ReportMissing() error {
 // missing.
 func (p *ElementPrinter) Print(ctx context.Context) error {
 	missing, err := p.Client.ElementOutputs(ctx, p.Elements, func(e ops.ElementOutput, stdout, stderr io.Reader) error {
-		return p.printOne(ctx, e, stdout, stderr)
+		if p.Record == nil {
+			return p.printOne(ctx, e, stdout, stderr)
+		}
+		return p.recordOne(ctx, e, stdout, stderr)
 	})
 	if failed, ok := errors.AsType[*writeError](err); ok {
 		return failed.error
@@ -116,6 +129,18 @@ func firstError(err error) error {
 // A writeError is a local failure, such as a failed write to stdout, as opposed to an unreachable
 // worker.
 type writeError struct{ error }
+
+func (p *ElementPrinter) recordOne(ctx context.Context, e ops.ElementOutput, stdout, stderr io.Reader) error {
+	err := p.Record(e, func(copyOut, copyErr io.Writer) (bool, error) {
+		partial, out, errs := p.partial, &errorRecorder{w: copyOut}, &errorRecorder{w: copyErr}
+		err := p.printOne(ctx, e, io.TeeReader(stdout, out), io.TeeReader(stderr, errs))
+		return p.partial == partial, cmp.Or(err, out.err, errs.err)
+	})
+	if _, isLocal := errors.AsType[*writeError](err); err != nil && !isLocal {
+		return &writeError{err}
+	}
+	return err
+}
 
 func (p *ElementPrinter) printOne(ctx context.Context, e ops.ElementOutput, stdout, stderr io.Reader) error {
 	var value string

@@ -41,11 +41,13 @@ these placeholders, the value is appended to it:
 
    {}   in/a.png    {.}   in/a     {/}  a.png    {//}  in    {/.}  a
    {#}  1, 2, …     {2}   the second value       {lr}  the column named lr
+   {%}  a number from 1 to -j that no other running element on the worker has
 
 Several ::: lists produce all combinations (a parameter sweep). :::+ pairs its
 values with the preceding list instead. :::: and ::::+ read values from files.
-This is the syntax of GNU parallel, with one difference: to use shell operators
-such as | or >, you must quote the whole command line.
+This is the syntax of GNU parallel, with one difference: several words are run
+as a program and its arguments, without a shell. To use variables or wildcards,
+quote the whole command line, or add --gnu.
 
 The array is a single task, and 42.7 identifies one element of task 42. Each
 element's output is printed in one piece when the element finishes. The exit
@@ -78,15 +80,18 @@ func eachFlags() []cli.Flag {
 	if handler, ok := cmdline.FlagByName(likeSubmit, "handler").(*cli.StringFlag); ok {
 		handler.Usage = "call the handler that workers registered as `NAME`, with the value as its argument"
 	}
-	return append([]cli.Flag{
+	if ordered, ok := cmdline.FlagByName(likeSubmit, "ordered").(*cli.BoolFlag); ok {
+		ordered.Aliases = append(ordered.Aliases, "keep-order")
+	}
+	return slices.Concat([]cli.Flag{
 		&cli.StringSliceFlag{Category: category, KeepSpace: true, Name: "arg-file", Aliases: []string{"a"}, Usage: "read values from `FILE`, one per line; several files produce all combinations"},
 		&cli.StringFlag{Category: category, Name: "rows", Usage: "run once per row of `FILE`, which is CSV or TSV with a header row, or JSON Lines"},
 		&cli.BoolFlag{Category: category, Name: "no-header", Usage: "read the first row of --rows as values, for a table without column names"},
 		&cli.StringSliceFlag{Category: category, KeepSpace: true, Name: "var", Usage: "define a parameter as `NAME=VALUES`, such as lr=0.01,0.02 or seed=1-20; several parameters produce all combinations"},
 		&cli.BoolFlag{Category: category, Name: "null", Aliases: []string{"0"}, Usage: "split files and stdin at NUL bytes instead of newlines, as for \"find -print0\""},
 		&cli.BoolFlag{Category: category, Name: "dry-run", Usage: "print the commands without running them"},
-		&cli.IntFlag{Category: category, Name: "jobs", Aliases: []string{"j"}, Usage: "run at most `N` elements concurrently across all workers (a concurrency limit)", DefaultText: "no limit"},
-	}, likeSubmit...)
+		&cli.StringFlag{Category: category, Name: "jobs", Aliases: []string{"j", "P"}, Usage: "run at most `N` elements concurrently across all workers (a concurrency limit)", DefaultText: "no limit"},
+	}, likeSubmit, parallelFlags())
 }
 
 func runEach(c *cli.Context) error {
@@ -119,22 +124,44 @@ func runEach(c *cli.Context) error {
 	if n := table.Blank(); n > 0 {
 		console.Notef("empty lines skipped: %d", n)
 	}
-	a.Together = c.Int("jobs")
-	if err := applyArray(c, &spec, a, table.Columns); err != nil {
+	if err := applyValues(c, &spec, a, table.Columns); err != nil {
 		return err
 	}
 	if err := script.complete(c, &spec, submit.Elements{}); err != nil {
 		return err
 	}
-	if c.Bool("dry-run") {
-		return printCommands(console.EscapeOnTerminal(c.App.Writer), spec, blocks)
+	recorder, chosen, err := newJobRecorder(c, spec, table.Columns, blocks)
+	switch {
+	case errors.Is(err, errNothingLeft):
+		console.Notef("%v, so there is nothing to run", err)
+		return recorder.verdict()
+	case err != nil:
+		return err
+	case c.Bool("dry-run"):
+		return printCommands(console.EscapeOnTerminal(c.App.Writer), spec, blocks, chosen)
 	}
+	return submitEach(c, signals, spec, submit.Elements{Values: blocks, Chosen: chosen}, recorder)
+}
+
+// applyValues makes spec an array with the given columns of values.
+func applyValues(c *cli.Context, spec *task.Spec, a task.Array, columns []string) error {
+	if err := readPacing(c, &a); err != nil {
+		return err
+	}
+	if c.IsSet("max-args") && c.Int("max-args") == 0 {
+		columns = nil // no value is appended
+	}
+	return applyArray(c, spec, a, columns)
+}
+
+// submitEach uploads the inputs and submits the array. The recorder may be nil.
+func submitEach(c *cli.Context, signals chan os.Signal, spec task.Spec, e submit.Elements, recorder *jobRecorder) error {
 	client, err := connect.OpenClient(c)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	if err := cmp.Or(resolveDependencies(c, client, &spec), script.addSingletonDependencies(c.Context, client, &spec)); err != nil {
+	if err := cmp.Or(resolveDependencies(c, client, &spec), scriptOf(c).addSingletonDependencies(c.Context, client, &spec)); err != nil {
 		return err
 	}
 	if c.Bool("stdin") {
@@ -142,10 +169,17 @@ func runEach(c *cli.Context) error {
 			return err
 		}
 	}
-	if err := uploadInputs(c, client, &spec, submit.Elements{Values: blocks}); err != nil {
+	if err := uploadInputs(c, client, &spec, e); err != nil {
 		return err
 	}
-	return submitArray(c, client, signals, spec, submit.Elements{Values: blocks})
+	if recorder == nil {
+		return submitArray(c, client, signals, spec, e, nil)
+	}
+	defer recorder.close()
+	if err := recorder.open(); err != nil {
+		return err
+	}
+	return cmp.Or(submitArray(c, client, signals, spec, e, recorder.record), recorder.verdict())
 }
 
 // parseEach builds a spec from the flags and arguments, leaving the placeholders in the command as
@@ -153,15 +187,17 @@ func runEach(c *cli.Context) error {
 func parseEach(c *cli.Context, argv []string) (spec task.Spec, inputs []values.Input, err error) {
 	args := c.Args().Slice()
 	words, inputs, err := values.SplitArgs(args)
+	if err != nil {
+		return spec, nil, cmdline.Usagef(c, "%v", err)
+	}
+	words, err = parallelCommand(c, words, cmdline.AfterDoubleDash(argv, args))
 	switch {
 	case err != nil:
-		return spec, nil, cmdline.Usagef(c, "%v", err)
+		return spec, nil, err
 	case c.IsSet("handler") && len(words) > 0:
 		return spec, nil, cmdline.Usagef(c, "unexpected argument %q: a handler receives only the value", words[0])
 	case len(words) == 0 && !c.IsSet("handler"):
 		return spec, nil, &cmdline.Failure{Err: errors.New("each needs a command"), Code: cmdline.ExitUsage, Hint: "to run each line of a file as a command: mw submit --here - < FILE"}
-	case c.Int("jobs") < 0 || c.IsSet("jobs") && c.Int("jobs") == 0:
-		return spec, nil, cmdline.Usagef(c, "--jobs is %d, must be at least 1", c.Int("jobs"))
 	}
 	if c.Bool("no-header") && c.String("rows") == "" && os.Getenv("MW_EACH_NO_HEADER") == "" {
 		return spec, nil, cmdline.Usagef(c, "--no-header requires --rows")
@@ -175,8 +211,13 @@ func parseEach(c *cli.Context, argv []string) (spec task.Spec, inputs []values.I
 		return spec, nil, cmdline.Usagef(c, "--stdin cannot be used when the values are read from stdin")
 	}
 	line := argv[:len(argv)-len(args)]
-	if len(words) > 1 && !cmdline.AfterDoubleDash(argv, args) {
-		if flag := cmdline.MisplacedFlag(c, words); flag != "" && piped {
+	switch afterDoubleDash := cmdline.AfterDoubleDash(argv, args); {
+	case c.Bool("quote") && !afterDoubleDash:
+		line = append(slices.Clone(line), "--")
+	case c.Bool("gnu") && !c.Bool("quote") && afterDoubleDash && !c.IsSet("script"):
+		line = line[:len(line)-1]
+	case len(words) > 1 && !afterDoubleDash:
+		if flag := cmdline.MisplacedFlag(c, words); piped && slices.Contains(strings.Fields(mustPrecedeCommand), flag) {
 			return spec, nil, &cmdline.Failure{
 				Err: fmt.Errorf("%s comes after the command, and no values were given", flag), Code: cmdline.ExitUsage,
 				Hint: fmt.Sprintf("flags of \"mw each\" go before the command. To pass the flag to %s: mw each -- %s", console.Abbreviate(words[0], 40), console.Abbreviate(strings.Join(words, " "), 60)),
@@ -197,11 +238,20 @@ func parseEach(c *cli.Context, argv []string) (spec task.Spec, inputs []values.I
 	if spec.Shell == fromStdin {
 		return spec, nil, cmdline.Usagef(c, "- is not a command; to read the values from stdin, omit :::")
 	}
+	if c.Bool("gnu") && spec.Retries > 0 {
+		spec.Retries--
+	}
 	if spec.Dir == "" && scratchFlag(c) == "" {
 		spec.Dir, err = os.Getwd()
 	}
 	return spec, inputs, err
 }
+
+// mustPrecedeCommand lists the flags that are an error after the command when values are piped in. Other
+// flags cause only a warning. The list must not grow: scripts pass flags such as --input to their programs.
+const mustPrecedeCommand = "--after --after-any --after-failed --arg-file --at --at-most-once --backoff --cpus --detach --dir --dry-run --env --expire " +
+	"--fail-on --gpus --grace --handler --here --hold --in --jobs --key --key-for --max-fails --mem --name --need --null --on --on-failure --on-success " +
+	"--ordered --priority --queue --retries --retry-on --rows --script --stdin --tag --timeout --unique --var --servers --access"
 
 // isShellOperator reports whether word is a shell operator, such as a pipe or a redirection.
 func isShellOperator(word string) bool {
@@ -229,6 +279,10 @@ func readTable(c *cli.Context, inputs []values.Input) (t *values.Table, closeFil
 			open = append(open, f)
 		}
 		return f, err
+	}
+	shape, err := readShape(c)
+	if err != nil {
+		return nil, closeFiles, err
 	}
 	var files []values.Input
 	for _, name := range c.StringSlice("arg-file") {
@@ -264,16 +318,25 @@ func readTable(c *cli.Context, inputs []values.Input) (t *values.Table, closeFil
 			return nil, closeFiles, cmdline.Usagef(c, "%v", err)
 		}
 	}
+	var names []string
 	if len(inputs) > 0 {
-		if t, err = values.Combine(inputs); err != nil {
+		if t, names, err = shape.Combine(inputs); err != nil {
 			return nil, closeFiles, cmdline.Usagef(c, "%v", err)
 		}
 		tables = append(tables, t)
 	}
-	if len(tables) == 1 {
-		return tables[0], closeFiles, nil
+	all := values.Cross(tables...)
+	t, note, err := shape.Apply(all, names)
+	if err != nil {
+		return nil, closeFiles, cmdline.Usagef(c, "%v", err)
 	}
-	return values.Cross(tables...), closeFiles, nil
+	if note != "" {
+		console.Notef("warning: %s", note)
+	}
+	if t != all && all.Blank() > 0 {
+		console.Notef("empty lines skipped: %d", all.Blank())
+	}
+	return t, closeFiles, nil
 }
 
 // readRows reads the table of --rows. If the command uses no column by name, the table may have no

@@ -39,7 +39,7 @@ func eachCommands(t *testing.T, words ...string) (lines []string, err error) {
 			if err != nil {
 				return err
 			}
-			if err := applyArray(c, &spec, a, table.Columns); err != nil {
+			if err := applyValues(c, &spec, a, table.Columns); err != nil {
 				return err
 			}
 			if dir, err := os.Getwd(); err != nil || spec.Dir != dir {
@@ -90,8 +90,17 @@ func TestEachExpandsValues(t *testing.T) {
 		{words: []string{"--rows", runs, "--", "x", "{lr}", "{seed}"}, want: []string{"x|0,1|7", "x|0,2|8"}},
 		{words: []string{"--var", "lr=0.1,0.2", "--var", "n=1-2", "--", "x", "{lr}{n}"}, want: []string{"x|0.11", "x|0.12", "x|0.21", "x|0.22"}},
 		{words: []string{":::", "a"}, err: "each needs a command"},
-		{words: []string{"x", "{}", "|", "wc", ":::", "a"}, err: "the command contains the shell operator |"},
-		{words: []string{"-j", "0", "x", ":::", "a"}, err: "--jobs is 0"},
+		{words: []string{"x", "{}", "|", "wc", ":::", "a"}, want: []string{`sh: x "${MW_ARG_1}" | wc`}},
+		{words: []string{"find", "{}", "-exec", "x", ";", ":::", "a"}, err: "the command contains the shell operator ;"},
+		{words: []string{"-j", "many", "x", ":::", "a"}, err: "--jobs: got"},
+		{words: []string{"-d", ",", "x", ":::", "a"}, err: `"," is not a command`},
+		{words: []string{"-d,", "x", ":::", "a"}, err: "-d means --detach"},
+		{words: []string{"-L1", "x", ":::", "a"}, err: "use --colsep"},
+		{words: []string{"--pipe", "x"}, err: "does not split stdin"},
+		{words: []string{"--bogus", "x"}, err: "mw has no equivalent"},
+		{words: []string{"-n2", "x", "out/{}", ":::", "a"}, err: "must be a whole unquoted word"},
+		{words: []string{"--colsep", "|", "x", ":::", "a"}, err: "matches the empty string"},
+		{words: []string{"-I", "%", "x", "%", "{}", ":::", "a"}, err: "also contains {}"},
 		{words: []string{"x", "{3}", ":::", "a"}, err: "no such value: an element has 1"},
 		{words: []string{"x", "y", "::::", filepath.Join(dir, "none")}, err: "no such file"},
 		{words: []string{"--stdin", "x"}, err: "--stdin cannot be used"},

@@ -55,6 +55,9 @@ func readShell(c *cli.Context, spec *task.Spec) error {
 // sends variables: PATH, exported bash functions, and the variables that the command mentions.
 func readExport(c *cli.Context, spec *task.Spec) error {
 	mode := strings.ToUpper(c.String("export"))
+	if mode == "" && c.Bool("gnu") {
+		mode = "ALL"
+	}
 	script := scriptOf(c)
 	switch {
 	case mode != "" && mode != "ALL" && mode != "NONE":

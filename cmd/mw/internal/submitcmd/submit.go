@@ -185,7 +185,7 @@ func submitTask(c *cli.Context) error {
 		return err
 	}
 	if spec.Array != nil {
-		return submitArray(c, client, signals, spec, numbers)
+		return submitArray(c, client, signals, spec, numbers, nil)
 	}
 	if spec.Shell == fromStdin {
 		if detach {

@@ -1,6 +1,7 @@
 package submitcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,7 +71,7 @@ func readArray(c *cli.Context, spec *task.Spec) (e submit.Elements, err error) {
 // applyArray makes spec a job array by storing the given array in it. It also validates the
 // command's placeholders against the given columns of input values.
 func applyArray(c *cli.Context, spec *task.Spec, a task.Array, columns []string) (err error) {
-	if a.MaxFails = c.Int("max-fails"); a.MaxFails < 0 {
+	if a.MaxFails = cmp.Or(a.MaxFails, c.Int("max-fails")); a.MaxFails < 0 {
 		return cmdline.Usagef(c, "--max-fails is %d, must be at least 1", a.MaxFails)
 	}
 	switch {
@@ -92,7 +93,7 @@ func applyArray(c *cli.Context, spec *task.Spec, a task.Array, columns []string)
 
 // submitArray submits a job array and, unless --detach is given, waits for it in the foreground. A
 // signal during submission cancels c.Context; a later signal cancels the array.
-func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec task.Spec, e submit.Elements) error {
+func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec task.Spec, e submit.Elements, record foreground.Recorder) error {
 	a, err := client.SubmitArray(c.Context, spec, e)
 	switch {
 	case err != nil && a.ID != "":
@@ -110,7 +111,7 @@ func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec 
 	if a.Joined {
 		console.Notef("%s with this key already exists; nothing new was submitted", a.ID)
 	}
-	p := &foreground.ElementPrinter{Client: client, Elements: a, Ordered: c.Bool("ordered"), Tag: c.Bool("tag"), ShowValues: len(spec.Array.Values) > 0}
+	p := &foreground.ElementPrinter{Client: client, Elements: a, Ordered: c.Bool("ordered"), Tag: c.Bool("tag"), ShowValues: len(spec.Array.Values) > 0, Record: record}
 	began := time.Now()
 	canceller := &foreground.Canceller{Client: client, FetchDir: c.String("fetch"), Task: a.Ref, Joined: a.Joined && spec.Unique}
 	return foreground.AttachWith(context.WithoutCancel(c.Context), signals, canceller, true, func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error) {

@@ -95,8 +95,9 @@ func (t fileTask) resolved(format taskfile.Format, name string) taskfile.Task {
 	return r
 }
 
-// printCommands prints the shell command line of each array element.
-func printCommands(to io.Writer, spec task.Spec, blocks [][]byte) error {
+// printCommands prints the shell command line of each chosen array element. If chosen is nil, all
+// elements are chosen.
+func printCommands(to io.Writer, spec task.Spec, blocks [][]byte, chosen []array.Range) error {
 	out := bufio.NewWriter(to)
 	position := 0
 	for _, block := range blocks {
@@ -106,11 +107,14 @@ func printCommands(to io.Writer, spec task.Spec, blocks [][]byte) error {
 		}
 		for _, value := range values {
 			one, err := array.Fill(spec, position, value)
+			if err == nil && (chosen == nil || len(chosen) > 0 && chosen[0].First <= position) {
+				_, err = fmt.Fprintln(out, shellLine(one))
+			}
 			if err != nil {
 				return err
 			}
-			if _, err := fmt.Fprintln(out, shellLine(one)); err != nil {
-				return err
+			if len(chosen) > 0 && chosen[0].Last == position {
+				chosen = chosen[1:]
 			}
 			position++
 		}

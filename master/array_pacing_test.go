@@ -1,0 +1,51 @@
+package master_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+func TestArrayIntervalSeparatesStarts(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		q.master(inMemory)
+		w := q.elementWorker("w", 8, time.Millisecond)
+		var ends []time.Time
+		w.ends = func(int, int) (array.Letter, bool) {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			ends = append(ends, time.Now())
+			return array.Done, false
+		}
+		q.background(w.work)
+		q.counts(q.array(`{"shell":"true","array":{"count":20,"interval":"300ms"}}`), task.StatusDone)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		for i := 1; i < 20; i++ {
+			if gap := ends[i].Sub(ends[i-1]); gap < 290*time.Millisecond || gap > 400*time.Millisecond {
+				t.Errorf("element %d started %v after its predecessor, want 300ms", i, gap)
+			}
+		}
+	})
+}
+
+func TestFailureLimitCanLetRunningElementsFinish(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		q.master(inMemory)
+		w := q.elementWorker("w", 3, time.Second)
+		w.ends = func(position, _ int) (array.Letter, bool) {
+			if position == 0 {
+				return array.Failed, false
+			}
+			time.Sleep(5 * time.Second)
+			return array.Done, false
+		}
+		q.background(w.work)
+		got := q.counts(q.array(`{"shell":"true","array":{"count":50,"max_fails":1,"finish_running":true}}`), task.StatusFailed)
+		if got.Done != 2 || got.Failed != 1 || got.Cancelled != 47 {
+			t.Errorf("counts = %+v, want 2 done, 1 failed and 47 cancelled", got)
+		}
+	})
+}
