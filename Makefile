@@ -33,7 +33,7 @@ NO_GOROUTINES := boottime compat/api httpguard jobscript master/arrays master/bo
 	zkserver/ensemble/membership zkserver/ensemble/raftlog zkserver/serverlist zkserver/session zkserver/snapshot \
 	zkserver/storm/history zkserver/txn zkserver/wal zkserver/watch zkserver/wire zkserver/zoocfg
 
-.PHONY: help build install uninstall dist dist-test test long race lint interop demo chaos deaths failover storm sim bench bench-queue bench-ensemble fuzz
+.PHONY: help build install uninstall dist dist-test test long race lint test-python interop demo chaos deaths failover storm sim bench bench-queue bench-ensemble fuzz
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
@@ -56,6 +56,9 @@ dist-test: ## test every installation method in a fresh Debian; requires root
 
 test: build ## run the tests that need only Go, including tests with real processes
 	$(FAST_COMPILE) go test $(DEFAULT_GOGC) -vet=off $(PARALLEL) -timeout 10m -skip '^TestLong' $(PKG)
+
+test-python: build ## lint, type-check and test the Python package; installs its tools on first use; e.g. FLAGS='-k chaos --calls 10000'
+	python/test.sh $(FLAGS)
 
 long: build ## run the slow tests, whose names start with TestLong
 	$(FAST_COMPILE) go test $(DEFAULT_GOGC) -vet=off $(PARALLEL) -timeout 15m -run '^TestLong' \

@@ -70,7 +70,11 @@ func TestEveryDocumentedFlagExists(t *testing.T) {
 		}
 	}
 	flag := regexp.MustCompile("[ `(]--[a-z-]*")
-	foreign := regexp.MustCompile("(?m)^(#SBATCH|sudo|sha256sum|docker) .*$")
+	foreign := regexp.MustCompile("(?m)^(#SBATCH|sudo|sha256sum|docker|pip) .*$")
+	pythonWorker, err := os.ReadFile("../../python/src/mwqueue/__main__.py")
+	if err != nil {
+		t.Fatal(err)
+	}
 	// In the tables that compare mw with other programs, the first column holds those programs'
 	// flags.
 	moving := regexp.MustCompile(`(?m)^\| .*? \| `)
@@ -88,7 +92,8 @@ func TestEveryDocumentedFlagExists(t *testing.T) {
 			ours = moving.ReplaceAllString(ours, " ")
 		}
 		for _, found := range flag.FindAllString(ours, -1) {
-			if !known[found[1:]] {
+			isPythonFlag := strings.Contains(ours, "python -m mwqueue") && strings.Contains(string(pythonWorker), `"`+found[1:]+`"`)
+			if !known[found[1:]] && !isPythonFlag {
 				t.Errorf("%s: no command has a flag %s", name, found[1:])
 			}
 		}

@@ -65,6 +65,10 @@ for arch in amd64 arm64; do
 	done
 done
 
+binaries=()
+for platform in {linux,darwin}-{amd64,arm64}; do binaries+=("$platform=$work/$platform"); done
+python3 python/build_backend.py "$work/files" "$version" "$work/copyright" "${binaries[@]}"
+
 # Licenses are read from the local module cache, so nothing is downloaded; go.sum has already verified those
 # modules. The first hashes in the output describe cyclonedx-gomod itself and differ between machines, so they
 # are removed.

@@ -26,7 +26,7 @@ from kazoo.recipe.partitioner import SetPartitioner
 from kazoo.recipe.party import Party, ShallowParty
 from kazoo.recipe.queue import LockingQueue, Queue
 from kazoo.recipe.watchers import ChildrenWatch, DataWatch
-from kazoo.security import make_acl, make_digest_acl, OPEN_ACL_UNSAFE, READ_ACL_UNSAFE, CREATOR_ALL_ACL
+from kazoo.security import make_acl, make_digest_acl, READ_ACL_UNSAFE, CREATOR_ALL_ACL
 
 hosts, top = sys.argv[1:]
 logging.disable(logging.CRITICAL)

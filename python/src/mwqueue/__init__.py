@@ -1,0 +1,90 @@
+"""The Python client and worker for mw, a distributed task queue.
+
+    import mwqueue as mw
+
+    @mw.task(retries=3, timeout="10m")
+    def add(a: int, b: int) -> int:
+        return a + b
+
+    add.submit(1, 2).result()
+
+Start a queue with `mw dev`, and a worker with `python -m mwqueue worker MODULE`.
+"""
+
+from ._array import ArrayHandle
+from ._client import Client, default_client, set_default_client
+from ._errors import (
+    APIError,
+    ConfigError,
+    Error,
+    KeyUsed,
+    NotFound,
+    Permanent,
+    RemoteTraceback,
+    ResultError,
+    Retry,
+    Snooze,
+    Stopped,
+    TaskCancelled,
+    TaskError,
+    TaskFailed,
+    TaskTimedOut,
+    Unavailable,
+)
+from ._executor import Executor
+from ._handle import Handle, Progress, Status, as_completed, gather
+from ._inline import inline
+from ._job import Job, current_job, middleware, progress
+from ._options import CommandOptions, Options
+from ._schedules import Schedule, Schedules
+from ._task import AsyncTask, Call, Task, submit_all, task
+from ._workflow import ArrayStep, Step, Workflow, WorkflowHandle
+
+__version__ = "1.0.0"
+
+__all__ = [
+    "APIError",
+    "ArrayHandle",
+    "ArrayStep",
+    "AsyncTask",
+    "Call",
+    "Client",
+    "CommandOptions",
+    "ConfigError",
+    "Error",
+    "Executor",
+    "Handle",
+    "Job",
+    "KeyUsed",
+    "NotFound",
+    "Options",
+    "Permanent",
+    "Progress",
+    "RemoteTraceback",
+    "ResultError",
+    "Retry",
+    "Schedule",
+    "Schedules",
+    "Snooze",
+    "Status",
+    "Step",
+    "Stopped",
+    "Task",
+    "TaskCancelled",
+    "TaskError",
+    "TaskFailed",
+    "TaskTimedOut",
+    "Unavailable",
+    "Workflow",
+    "WorkflowHandle",
+    "as_completed",
+    "current_job",
+    "default_client",
+    "gather",
+    "inline",
+    "middleware",
+    "progress",
+    "set_default_client",
+    "submit_all",
+    "task",
+]

@@ -1,0 +1,109 @@
+"""The command line: `python -m mwqueue worker`."""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import logging
+import os
+import re
+import socket
+import sys
+
+from . import __version__
+from ._config import find_login
+from ._errors import Error
+from ._http import Transport
+from ._worker.settings import LOG_FORMAT, Settings, WorkerError
+from ._worker.supervisor import Supervisor
+
+
+def _positive(text: str) -> int:
+    if not text.isdecimal() or int(text) < 1:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a positive whole number")
+    return int(text)
+
+
+def _seconds(text: str) -> float:
+    if not (match := re.fullmatch(r"(\d+(?:\.\d+)?)([smh]?)", text)):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a duration such as 30s or 5m")
+    return float(match[1]) * {"m": 60, "h": 3600}.get(match[2], 1)
+
+
+def _label(text: str) -> tuple[str, str]:
+    name, separator, value = text.partition("=")
+    if not name or not separator:
+        raise argparse.ArgumentTypeError(f"{text!r} does not have the form NAME=VALUE")
+    return name, value
+
+
+def _offer(text: str) -> tuple[str, int]:
+    name, value = _label(text)
+    if not (match := re.fullmatch(r"(\d+)([KMGT]?)", value)):
+        raise argparse.ArgumentTypeError(f"{value!r} is not an amount such as 2 or 16G")
+    return name, int(match[1]) << 10 * " KMGT".index(match[2] or " ")
+
+
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(prog="python -m mwqueue", description="The Python worker of mw.")
+    parser.add_argument("--version", action="version", version=__version__)
+    worker = parser.add_subparsers(dest="command", required=True).add_parser(
+        "worker",
+        help="run the tasks of Python modules",
+        description="Run the tasks of Python modules. SIGTERM or Ctrl-C drains the worker; a second signal stops its "
+        "tasks. The worker connects with MW_URL and MW_TOKEN, the credentials of mw login, or a running mw dev. "
+        "MW_WORKER_TOKEN overrides the token for the worker, but not for its tasks.",
+    )
+    add = worker.add_argument
+    add("modules", nargs="*", metavar="MODULE", help="a module that defines tasks, such as app.tasks")
+    add("-c", "--concurrency", type=_positive, metavar="N", help="run N tasks at a time (default: the number of CPUs)")
+    add(
+        "--pool",
+        choices=["process", "thread"],
+        default="process",
+        help="one process per slot (default), or one process with threads and a shared event loop",
+    )
+    add("-q", "--queue", action="append", default=[], metavar="NAME", help="serve only this queue; repeatable")
+    add("--name", default=socket.gethostname().partition(".")[0] + "-python", help="the worker's name in listings")
+    add("--label", type=_label, action="append", default=[], metavar="NAME=VALUE", help="a label for the option on")
+    add("--offer", type=_offer, action="append", default=[], metavar="NAME=N", help="a resource, such as mem=16G")
+    add("--allow-pickle", action="store_true", help="run the calls of mwqueue.Executor, which can contain any code")
+    add("--django", action="store_true", help="set up Django, and import the module tasks of each installed app")
+    add("--max-tasks-per-child", type=_positive, default=0, metavar="N", help="replace a process after N tasks")
+    add("--grace", type=_seconds, default=5, metavar="TIME", help="kill a stopped task after TIME (default: 5s)")
+    add("--drain-timeout", type=_seconds, metavar="TIME", help="stop the running tasks TIME after SIGTERM")
+    add(
+        "--lease",
+        type=_seconds,
+        default=40,
+        metavar="TIME",
+        help="reassign a silent worker's tasks after TIME (default: 40s)",
+    )
+    add("--log-level", type=str.upper, choices=["DEBUG", "INFO", "WARNING", "ERROR"], default="INFO")
+    return parser
+
+
+def main() -> None:
+    """Run the command line."""
+    flags = vars(_parser().parse_args())
+    del flags["command"]
+    flags["modules"] = [os.path.normpath(name).removesuffix(".py").replace("/", ".") for name in flags["modules"]]
+    flags["concurrency"] = flags["concurrency"] or os.cpu_count() or 1
+    queues = [name for names in flags.pop("queue") for name in names.split(",")]
+    labels, offers = dict(flags.pop("label")), dict(flags.pop("offer"))
+    settings = Settings(**flags, queues=queues, labels=labels, offers=offers)
+    logging.basicConfig(level=settings.log_level, format=LOG_FORMAT)
+
+    async def serve() -> None:
+        # Tasks that submit other tasks use MW_TOKEN, so they do not need to inherit the worker's token.
+        login = find_login(token=os.environ.pop("MW_WORKER_TOKEN", None))
+        await Supervisor(settings, Transport(login, retry_for=0)).run()
+
+    try:
+        asyncio.run(serve())
+    except (Error, WorkerError) as error:
+        sys.exit(f"mwqueue: {error}")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,102 @@
+"""Handles of job arrays."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import AsyncIterator, Generator
+from typing import TypeVar
+
+from ._aio import iterate
+from ._backend import Backend
+from ._codec import wire_bytes
+from ._errors import ResultError, TaskError
+from ._handle import Decoder, Handle, Progress
+from ._http import Document
+from ._outcome import task_error
+
+R = TypeVar("R", covariant=True)
+
+
+class ArrayHandle(Handle[list[R]]):
+    """A submitted job array.
+
+    Iteration yields the results in input order, each as soon as it is available, and raises
+    `TaskError` at the first element that did not succeed. `tqdm(array)` shows a progress bar.
+    """
+
+    def __init__(self, backend: Backend, ref: Document, decoder: Decoder[R], count: int | None = None) -> None:
+        super().__init__(backend, ref, lambda *_: list(self), {"state": "done"} if count == 0 else None)
+        self._decode_element, self._count = decoder, count
+
+    def __len__(self) -> int:
+        if self._count is None:
+            self._count = self._backend.count(self._ref) or None
+        return self._count or 0
+
+    def __bool__(self) -> bool:
+        return True
+
+    def __iter__(self) -> Generator[R, None, None]:
+        for _, result in self._results(ordered=True):
+            if isinstance(result, TaskError):
+                raise result
+            yield result
+
+    def __aiter__(self) -> AsyncIterator[R]:
+        return iterate(self.__iter__())
+
+    def as_completed(self) -> Generator[tuple[int, R | TaskError], None, None]:
+        """Yield each element's position in the input with its result or error, as the elements finish."""
+        return self._results(ordered=False)
+
+    def aas_completed(self) -> AsyncIterator[tuple[int, R | TaskError]]:
+        """Like `as_completed`, for asyncio."""
+        return iterate(self.as_completed())
+
+    def result(self, timeout: float | None = None) -> list[R]:
+        """Wait for all elements, and return their results in input order."""
+        error = self.exception(timeout)
+        results = list(self)  # An element's error is more specific than the array's error.
+        if error:
+            raise error
+        return results
+
+    def progress(self) -> Progress | None:
+        """Return the fraction of the elements that have finished."""
+        if not (total := len(self)):
+            return None
+        counts = self._backend.http.call("GET", self._path("/elements/counts"))
+        finished = total - counts.get("left", 0)
+        return Progress(finished / total, f"{finished} of {total}")
+
+    def _result_needs_requests(self) -> bool:
+        return True
+
+    def _results(self, ordered: bool) -> Generator[tuple[int, R | TaskError], None, None]:
+        if self._count == 0:
+            return
+        # A fan-out becomes an array when its dependency finishes, and never if that has no items.
+        while self._count is None:
+            if not len(self) and self.done() and not len(self):
+                if error := self.exception():
+                    raise error
+                return
+            if self._count is None:
+                time.sleep(0.1)
+        if self._outcome is None:
+            self._backend.watch([self._ref])  # logs a warning if no worker can run the array
+        for row in self._backend.elements(self._ref, ordered):
+            name = f"{self.id}.{row['element']}"
+            if row["state"] != "done":
+                yield row["position"], task_error(name, row["state"], row.get("record") or self._record(row))
+            elif row.get("result_missing"):
+                raise ResultError(f"the result of {name} is not stored")
+            else:
+                yield row["position"], self._decode_element(name, wire_bytes(row.get("result")))
+
+    def _record(self, row: Document) -> Document:
+        if row["state"] in ("cancelled", "skipped"):
+            return {}
+        found = self._backend.http.call("POST", self._path("/elements/lookup"), {"select": [row["element"]]})
+        record: Document = found["elements"][0].get("record", {})
+        return record

@@ -1,0 +1,121 @@
+"""The operations on which clients and handles are built, and their implementation over HTTP."""
+
+from __future__ import annotations
+
+import os
+import weakref
+from collections.abc import Generator, Sequence
+from concurrent.futures import Future
+from typing import Protocol
+
+from ._codec import encode
+from ._config import Login
+from ._errors import ResultError
+from ._http import Document, Transport
+from ._submitter import Submission, Submitter
+from ._watcher import Watcher
+
+
+class Backend(Protocol):
+    """A cluster, or the inline mode. A reference (ref) is a document with a task's `id` and `stamp`."""
+
+    @property
+    def http(self) -> Transport:
+        """The transport for all other operations."""
+
+    def submit(self, requests: Sequence[Document]) -> list[Future[Document]]:
+        """Submit tasks. Each future receives a reference once its task is stored."""
+
+    def submit_workflow(self, request: Document) -> Document:
+        """Submit a workflow, and return its `id` and the references of its `tasks`."""
+
+    def watch(self, refs: Sequence[Document]) -> list[Future[Document]]:
+        """Return futures for the outcomes of tasks."""
+
+    def count(self, ref: Document) -> int:
+        """Return the number of an array's elements, or 0 if the task is not an array."""
+
+    def elements(self, ref: Document, ordered: bool) -> Generator[Document, None, None]:
+        """Yield each element of an array once, with its `position`, when it has finished."""
+
+    def close(self) -> None:
+        """Release idle connections."""
+
+
+def _with_key(request: Document) -> Document:
+    """Add an idempotency key, which makes the request safe to repeat after a lost response."""
+    if "key" in request or "unique" in request:
+        return request
+    return {**request, "key": "py-" + os.urandom(12).hex()}
+
+
+class HTTPBackend:
+    """The backend for a cluster."""
+
+    def __init__(self, login: Login, retry_for: float) -> None:
+        self.http = Transport(login, retry_for)
+        self._reset()
+        _backends.add(self)
+
+    def _reset(self) -> None:
+        self.http.close()
+        self._submitter, self._watcher = Submitter(self.http), Watcher(self.http)
+
+    def submit(self, requests: Sequence[Document]) -> list[Future[Document]]:
+        submissions = [
+            Submission(encode(_with_key(each)).encode(), alone="values" in each or "unique" in each)
+            for each in requests
+        ]
+        self._submitter.add(submissions)
+        return [submission.future for submission in submissions]
+
+    def submit_workflow(self, request: Document) -> Document:
+        return self.http.call("POST", "/workflows", encode(_with_key(request)).encode())
+
+    def watch(self, refs: Sequence[Document]) -> list[Future[Document]]:
+        return self._watcher.watch(refs)
+
+    def count(self, ref: Document) -> int:
+        return int(self.http.call("GET", f"/tasks/{ref['id']}")["spec"].get("array", {}).get("count", 0))
+
+    def elements(self, ref: Document, ordered: bool) -> Generator[Document, None, None]:
+        path, stamp = f"/tasks/{ref['id']}/elements", f"stamp={ref.get('stamp', '')}"
+        seen: set[int] = set()
+        for frame in self.http.stream("GET", f"{path}/follow?{stamp}&ordered={str(ordered).lower()}"):
+            ranges = frame.get("item", {}).get("positions", [])
+            fresh = sorted({p for first, last in ranges for p in range(first, last + 1)} - seen)
+            seen.update(fresh)
+            for start in range(0, len(fresh), 2000):
+                yield from self._read_elements(f"{path}/results?{stamp}", fresh[start : start + 2000])
+
+    def _read_elements(self, path: str, positions: list[int]) -> list[Document]:
+        ranges: list[list[int]] = []
+        for position in positions:
+            if ranges and ranges[-1][1] == position - 1:
+                ranges[-1][1] = position
+            else:
+                ranges.append([position, position])
+        while True:
+            frames = self.http.stream("POST", path, {"positions": ranges})
+            rows = list({frame["item"]["id"]: frame["item"] for frame in frames if "item" in frame}.values())
+            if len(rows) != len(positions):
+                raise ResultError(f"requested the results of {len(positions)} elements, but received {len(rows)}")
+            # After a failover, the next master can lag behind the master that reported these elements.
+            if not any(row["state"] in ("waiting", "assigned", "running") for row in rows):
+                return [{**row, "position": position} for position, row in zip(positions, rows, strict=True)]
+
+    def close(self) -> None:
+        self.http.close()
+
+
+_backends: weakref.WeakSet[HTTPBackend] = weakref.WeakSet()
+
+
+def _after_fork() -> None:
+    """Drop the parent's connections, locks and queued requests. Its threads do not exist in the child."""
+    for backend in _backends:
+        backend._reset()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_after_fork)

@@ -1,0 +1,102 @@
+"""The exceptions that clients raise, and those that task functions raise to control retries."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+
+class Error(Exception):
+    """The base class of the errors that a client raises."""
+
+
+class ConfigError(Error):
+    """The URL, the token or the CA certificate is missing or invalid."""
+
+
+class Unavailable(Error):
+    """No master responded in time. The request may have had an effect."""
+
+
+class APIError(Error):
+    """A master rejected a request. Test `code`, because the message's wording can change."""
+
+    def __init__(self, message: str, code: str = "", status: int = 0) -> None:
+        super().__init__(message)
+        self.code = code
+        self.status = status
+
+
+class NotFound(APIError):
+    """The task, file or schedule does not exist."""
+
+
+class KeyUsed(APIError):
+    """The idempotency key belongs to a different task."""
+
+
+class ResultError(Error):
+    """A task succeeded, but its result is lost or does not match the expected type."""
+
+
+class TaskError(Error):
+    """A task finished without success."""
+
+    task_id: str = ""
+    state: str = ""
+    """The final state, such as "failed", "expired" or "skipped"."""
+    remote_type: str = ""
+    """The exception's class, such as "ValueError". It is empty if no Python exception occurred."""
+    remote_message: str = ""
+    remote_traceback: str = ""
+
+
+class TaskFailed(TaskError):
+    """The function raised an exception, the command failed, or the process crashed."""
+
+
+class TaskTimedOut(TaskError):
+    """The task exceeded its `timeout` or `expire` option."""
+
+
+class TaskCancelled(TaskError):
+    """The task was cancelled, or was skipped because a dependency did not succeed."""
+
+
+class RemoteTraceback(Exception):
+    """The `__cause__` of a task's error. It makes Python print the worker's traceback."""
+
+
+class Permanent(Exception):
+    """Raise this in a task to fail without further retries."""
+
+
+class Retry(Exception):
+    """Raise this in a task to fail, and to replace the backoff before the next retry."""
+
+    def __init__(self, message: str = "", *, after: float | timedelta = 0) -> None:
+        super().__init__(message)
+        self.after = seconds(after)
+
+
+class Snooze(Exception):
+    """Raise this in a task to run it again after a delay, without using a retry."""
+
+    def __init__(self, delay: float | timedelta) -> None:
+        super().__init__(delay)
+        self.after = seconds(delay)
+
+
+class Stopped(BaseException):
+    """The worker raises this inside a plain function that is cancelled or has timed out."""
+
+
+def seconds(delay: float | timedelta) -> float:
+    """Convert a delay to seconds. Negative delays become zero, and very long ones 100 years."""
+    value = delay.total_seconds() if isinstance(delay, timedelta) else float(delay)
+    return min(max(0.0, value), 100 * 365 * 86400.0)
+
+
+# Tracebacks and remote error types show the public names, such as "mwqueue.Permanent".
+for _value in list(globals().values()):
+    if isinstance(_value, type) and issubclass(_value, BaseException):
+        _value.__module__ = "mwqueue"

@@ -1,0 +1,263 @@
+"""Handles of submitted tasks."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import concurrent.futures
+import contextlib
+import os
+import shutil
+import time
+from collections import Counter
+from collections.abc import AsyncIterator, Callable, Generator, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any, Generic, Literal, TypeVar
+from urllib.parse import quote
+
+from ._aio import in_thread, iterate
+from ._backend import Backend
+from ._codec import wire_bytes
+from ._errors import APIError, NotFound, ResultError, TaskError, Unavailable
+from ._http import Document, Interrupted
+from ._outcome import task_error
+
+R = TypeVar("R", covariant=True)
+T = TypeVar("T")
+H = TypeVar("H", bound="Handle[Any]")
+Decoder = Callable[[str, bytes], T]
+"""A function that decodes a result, given the task's ID and the result's bytes."""
+
+Stream = Literal["stdout", "stderr"]
+
+
+@dataclass(frozen=True)
+class Progress:
+    """A running task's last progress report."""
+
+    fraction: float
+    text: str = ""
+
+
+@dataclass(frozen=True)
+class Status:
+    """A snapshot of a task."""
+
+    id: str
+    state: str
+    """For example "waiting", "assigned", "running", "done", "failed" or "cancelled"."""
+    finished: bool
+    attempts: int
+    """The number of finished attempts."""
+    submitted: datetime
+    details: dict[str, Any] = field(repr=False)
+    """The complete response of `GET /v1/tasks/ID`."""
+
+
+class Handle(Generic[R]):
+    """A submitted task. Call `result`, or await the handle.
+
+    The task does not depend on its handle. Store `id` to attach to the task from another process.
+    """
+
+    def __init__(self, backend: Backend, ref: Document, decoder: Decoder[R], outcome: Document | None = None) -> None:
+        self._backend, self._ref, self._decoder, self._outcome = backend, ref, decoder, outcome
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self.id}>"
+
+    @property
+    def id(self) -> str:
+        """The task's ID, such as "task-0000000042"."""
+        return str(self._ref["id"])
+
+    def _path(self, suffix: str = "", query: str = "") -> str:
+        return f"/tasks/{self.id}{suffix}?stamp={self._ref.get('stamp', '')}{query}"
+
+    def _wait(self, timeout: float | None) -> Document:
+        if self._outcome is None and timeout is not None and timeout <= 0:
+            self.done()
+        elif self._outcome is None:
+            with contextlib.suppress(TimeoutError):
+                self._outcome = self._backend.watch([self._ref])[0].result(timeout)
+        if self._outcome is None:
+            raise TimeoutError(f'{self.id} has not finished after {timeout} s; see "mw status {self.id}"')
+        return self._outcome
+
+    def result(self, timeout: float | None = None) -> R:
+        """Wait for the task, and return its result.
+
+        Raises `TaskError` if the task did not succeed. Raises `TimeoutError` after `timeout`
+        seconds; the task then continues.
+        """
+        if error := self.exception(timeout):
+            raise error
+        return self._decoder(self.id, self._result_bytes())
+
+    def _result_bytes(self) -> bytes:
+        attempt = self._wait(None).get("last", {})
+        data = wire_bytes(attempt.get("result"))
+        if attempt.get("result_bytes", 0) <= len(data):
+            return data
+        try:
+            return self._backend.http.read("GET", f"/tasks/{self.id}/result")
+        except APIError as error:
+            raise ResultError(f"cannot read the result of {self.id}: {error}") from error
+
+    def exception(self, timeout: float | None = None) -> TaskError | None:
+        """Wait for the task, and return the error that `result` would raise, or None."""
+        outcome = self._wait(timeout)
+        if outcome["state"] == "done":
+            return None
+        return task_error(self.id, outcome["state"], outcome.get("last", {}), outcome.get("message", ""))
+
+    async def aresult(self) -> R:
+        """Like `result`, for asyncio. Cancelling this coroutine does not cancel the task."""
+        if self._outcome is None:
+            self._outcome = await asyncio.wrap_future(self._backend.watch([self._ref])[0])
+        return await asyncio.to_thread(self.result) if self._result_needs_requests() else self.result()
+
+    def _result_needs_requests(self) -> bool:
+        return "result_bytes" in self._wait(None).get("last", {})
+
+    def __await__(self) -> Generator[Any, None, R]:
+        return self.aresult().__await__()
+
+    def done(self) -> bool:
+        """Report whether the task has finished, in any state."""
+        if self._outcome is None:
+            try:
+                self._outcome = self._backend.http.call("GET", self._path("/outcome"))
+            except APIError as error:
+                if error.code != "not_finished":
+                    raise
+        return self._outcome is not None
+
+    def status(self) -> Status:
+        """Return the task's current state."""
+        task = self._backend.http.call("GET", self._path())
+        submitted = datetime.fromisoformat(task["submitted"])
+        return Status(task["id"], task["phase"], "ended" in task, task["attempts"], submitted, task)
+
+    def cancel(self) -> bool:
+        """Cancel the task, even if it is running. Returns False if it has already finished."""
+        if self._outcome is not None:
+            return False
+        try:
+            self._backend.http.call("POST", f"/tasks/{self.id}/cancel")
+        except APIError as error:
+            if error.code != "finished":
+                raise
+            return False
+        return True
+
+    def release(self) -> None:
+        """Let a task start that was submitted with `hold=True`."""
+        self._backend.http.call("POST", f"/tasks/{self.id}/release")
+
+    def progress(self) -> Progress | None:
+        """Return the last progress report, or None if the task is not running or has sent none."""
+        try:
+            report = self._backend.http.call("GET", self._path("/progress"))
+        except APIError as error:
+            if error.code not in ("no_progress", "finished", "not_started"):
+                raise
+            return None
+        return Progress(report["part"], report.get("text", ""))
+
+    def follow_progress(self, interval: float = 0.25) -> Generator[Progress, None, None]:
+        """Poll the progress every `interval` seconds, and yield each change until the task finishes."""
+        last = None
+        while not self.done():
+            if (progress := self.progress()) and progress != last:
+                yield (last := progress)
+            time.sleep(interval)
+
+    def afollow_progress(self, interval: float = 0.25) -> AsyncIterator[Progress]:
+        """Like `follow_progress`, for asyncio."""
+        return iterate(self.follow_progress(interval))
+
+    def logs(self, stream: Stream = "stdout") -> str:
+        """Return the output of the last attempt. A function's output is stored when its attempt ends."""
+        return self._backend.http.read("GET", self._path("/output", f"&stream={stream}")).decode(errors="replace")
+
+    def follow_logs(self, stream: Stream = "stdout") -> Generator[bytes, None, None]:
+        """Yield the output of every attempt as it arrives, until the task finishes."""
+        attempt, offset, delivered = 0, 0, Counter[int]()
+        for frame in self._backend.http.stream("GET", self._path("/log", f"&follow=true&stream={stream}")):
+            item = frame.get("item", {})
+            if "attempt" in item or "restart" in frame:
+                attempt, offset = item.get("attempt", 0), 0
+            data = base64.b64decode(item.get("data", ""))
+            if fresh := data[delivered[attempt] - offset :]:
+                delivered[attempt] += len(fresh)
+                yield fresh
+            offset += len(data)
+            if lost := frame.get("end", {}).get("lost"):
+                raise ResultError(lost["detail"])
+
+    def afollow_logs(self, stream: Stream = "stdout") -> AsyncIterator[bytes]:
+        """Like `follow_logs`, for asyncio."""
+        return iterate(self.follow_logs(stream))
+
+    def files(self) -> list[str]:
+        """List the files that a command left in its scratch directory."""
+        try:
+            items = [frame.get("item", {}) for frame in self._backend.http.stream("GET", self._path("/files"))]
+        except NotFound as error:
+            if error.code != "no_files":
+                raise
+            return []
+        return sorted({os.fsdecode(wire_bytes(item["path"])) for item in items if item.get("type") == "file"})
+
+    def read_file(self, path: str) -> bytes:
+        """Return the content of one of the task's files."""
+        return self._backend.http.read("GET", self._path("/files/" + quote(os.fsencode(path))))
+
+    def download(self, path: str, target: str | os.PathLike[str]) -> None:
+        """Copy one of the task's files to a local file, without holding it in memory."""
+        try:
+            response = self._backend.http.open("GET", self._path("/files/" + quote(os.fsencode(path))))
+            with open(target, "wb") as file, response:
+                shutil.copyfileobj(response.raw, file)
+                if response.raw.length:
+                    raise Interrupted("the response was cut off")
+        except Interrupted as error:
+            raise Unavailable(f"the download of {path} to {os.fspath(target)} is incomplete: {error}") from None
+
+    adone = in_thread(done)
+    astatus = in_thread(status)
+    acancel = in_thread(cancel)
+    arelease = in_thread(release)
+    aprogress = in_thread(progress)
+    alogs = in_thread(logs)
+    afiles = in_thread(files)
+    aread_file = in_thread(read_file)
+    adownload = in_thread(download)
+
+
+def as_completed(handles: Iterable[H], timeout: float | None = None) -> Iterator[H]:
+    """Yield the handles as their tasks finish. Raises `TimeoutError` after `timeout` seconds in total."""
+    by_backend: dict[Backend, list[H]] = {}
+    for handle in handles:
+        if handle._outcome is not None:
+            yield handle
+        else:
+            by_backend.setdefault(handle._backend, []).append(handle)
+    by_future: dict[concurrent.futures.Future[Document], list[H]] = {}
+    for backend, group in by_backend.items():
+        for handle, future in zip(group, backend.watch([handle._ref for handle in group]), strict=True):
+            by_future.setdefault(future, []).append(handle)
+    for future in concurrent.futures.as_completed(by_future, timeout):
+        for handle in by_future[future]:
+            handle._outcome = future.result()
+            yield handle
+
+
+def gather(handles: Iterable[Handle[T]], timeout: float | None = None) -> list[T]:
+    """Wait for all tasks, and return their results in order. Raises the first error in that order."""
+    listed: Sequence[Handle[T]] = list(handles)
+    for _ in as_completed(listed, timeout):
+        pass
+    return [handle.result() for handle in listed]

@@ -1,0 +1,270 @@
+"""HTTP requests with connection reuse, failover between masters, and retries."""
+
+from __future__ import annotations
+
+import contextlib
+import http.client
+import json
+import random
+import socket
+import ssl
+import threading
+import time
+import weakref
+from collections import deque
+from collections.abc import Generator, Iterator
+from typing import Any
+from urllib.parse import SplitResult, urlsplit
+
+from ._config import Login
+from ._errors import APIError, ConfigError, KeyUsed, NotFound, Unavailable
+
+Document = dict[str, Any]
+"""A JSON object of the HTTP API."""
+
+_CONNECT_TIMEOUT = 3.0
+_READ_TIMEOUT = 35.0  # An idle stream has an empty line every 10 seconds.
+_FIRST_CONTACT = 3.0  # An address that has never responded is probably wrong, so retries end early.
+_MAX_IDLE = 32
+_NETWORK_ERRORS = (OSError, http.client.HTTPException)
+
+
+class Interrupted(Exception):
+    """A request failed for a temporary reason."""
+
+
+def api_error(problem: Document) -> APIError:
+    """Convert an RFC 9457 problem document to an exception."""
+    code, status = problem.get("code", ""), problem.get("status", 0)
+    kind = KeyUsed if code == "key_used" else NotFound if status in (404, 410) else APIError
+    return kind(problem.get("detail", f"HTTP status {status}"), code, status)
+
+
+def _failure(problem: Document) -> Exception:
+    status = problem.get("status")
+    from_proxy = "code" not in problem and status in (502, 504)
+    return Interrupted(api_error(problem)) if status == 503 or from_proxy else api_error(problem)
+
+
+class Backoff:
+    """The delays between the attempts of one operation."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+        self.reset()
+
+    def reset(self) -> None:
+        """Record that the operation has made progress."""
+        self._failures = 0
+        self._since = 0.0
+
+    def pause(self, cause: Interrupted) -> None:
+        """Sleep before the next attempt, or raise `Unavailable` if the outage has lasted too long."""
+        transport, now = self._transport, time.monotonic()
+        if not self._failures:
+            self._since = now
+        self._failures += 1
+        limit = transport.retry_for if transport.has_responded else min(transport.retry_for, _FIRST_CONTACT)
+        extra_attempts = self._failures - len(transport.masters)
+        if extra_attempts <= 0:
+            return
+        if now - self._since >= limit:
+            raise Unavailable(f"cannot reach mw at {transport.login.url}: {cause}") from None
+        time.sleep(min(1.0, 0.02 * 2 ** min(extra_attempts, 10)) * random.uniform(0.5, 1))
+
+
+class Abort:
+    """Lets one thread interrupt the requests of another thread."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._socket: socket.socket | None = None
+        self.is_set = False
+
+    def set(self) -> None:
+        """Make the current request and all later requests fail."""
+        with self._lock, contextlib.suppress(OSError):
+            self.is_set = True
+            if self._socket:
+                socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
+
+    def attach(self, current: socket.socket | None) -> bool:
+        """Record the socket of the current request, and return `is_set`."""
+        with self._lock:
+            self._socket = current
+            return self.is_set
+
+
+class Response:
+    """A successful response whose body has not been read. Use it as a context manager."""
+
+    def __init__(
+        self, transport: Transport, master: int, connection: http.client.HTTPConnection, abort: Abort | None
+    ) -> None:
+        self._transport, self._master, self._connection = transport, master, connection
+        self._abort = abort
+        self.raw = connection.getresponse()
+
+    def __enter__(self) -> Response:
+        return self
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        aborted = self._abort and self._abort.attach(None)
+        if error is None and self.raw.isclosed() and not aborted:
+            self._transport.release(self._master, self._connection)
+            return
+        self.raw.close()
+        self._connection.close()
+        if isinstance(error, (*_NETWORK_ERRORS, Interrupted)):
+            if not aborted:
+                self._transport.avoid(self._master)
+            raise Interrupted(error) from None
+
+    def frames(self) -> Iterator[Document]:
+        """Yield the `item` frames of a stream, and then its `end` frame."""
+        pending = bytearray()
+        while chunk := self.raw.read1(1 << 16):
+            pending += chunk
+            if b"\n" not in chunk:
+                continue
+            *lines, pending = pending.split(b"\n")
+            for line in filter(None, lines):
+                frame = json.loads(line)
+                if "error" in frame:
+                    raise _failure(frame["error"])
+                yield frame
+                if "end" in frame:
+                    self.raw.read()
+                    return
+        raise Interrupted("the response was cut off")
+
+
+def _close_all(pools: list[deque[http.client.HTTPConnection]]) -> None:
+    for pool in pools:
+        with contextlib.suppress(IndexError):
+            while True:
+                pool.pop().close()
+
+
+class Transport:
+    """A thread-safe connection pool for the masters of one cluster."""
+
+    def __init__(self, login: Login, retry_for: float) -> None:
+        self.login, self.retry_for = login, retry_for
+        self.masters = [_parse_url(url.strip()) for url in login.url.split(",")]
+        self.has_responded = False
+        self._current = 0
+        self._idle: list[deque[http.client.HTTPConnection]] = [deque() for _ in self.masters]
+        self._headers = {"Authorization": f"Bearer {login.token}", "Content-Type": "application/json"}
+        self._tls = None
+        if any(master.scheme == "https" for master in self.masters):
+            try:
+                self._tls = ssl.create_default_context(cadata=login.ca or None)
+            except (ssl.SSLError, TypeError) as error:
+                raise ConfigError(f"the CA certificate is not in PEM format: {error}") from None
+        weakref.finalize(self, _close_all, self._idle)
+
+    def close(self) -> None:
+        """Close the idle connections."""
+        _close_all(self._idle)
+
+    def release(self, master: int, connection: http.client.HTTPConnection) -> None:
+        """Keep a connection for another request."""
+        if connection.sock is not None and len(self._idle[master]) < _MAX_IDLE:
+            self._idle[master].append(connection)
+        else:
+            connection.close()
+
+    def avoid(self, master: int) -> None:
+        """Send further requests to the next master."""
+        _close_all([self._idle[master]])
+        if self._current == master:
+            self._current = (master + 1) % len(self.masters)
+
+    def open(
+        self, method: str, path: str, body: object = None, timeout: float = _READ_TIMEOUT, abort: Abort | None = None
+    ) -> Response:
+        """Send a request once. The body is encoded as JSON, unless it consists of bytes."""
+        data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
+        master = self._current
+        connection = self._connection(master)
+        try:
+            if connection.sock is None:
+                connection.connect()
+            if abort and abort.attach(connection.sock):
+                raise ConnectionAbortedError
+            connection.sock.settimeout(timeout)
+            # A master that rejects a large body closes the connection, but its response is readable.
+            with contextlib.suppress(BrokenPipeError, ConnectionResetError):
+                connection.request(method, f"{self.masters[master].path}/v1{path}", data, self._headers)
+            response = Response(self, master, connection, abort)
+        except BaseException as error:
+            aborted = abort and abort.attach(None)
+            connection.close()
+            if isinstance(error, ssl.SSLCertVerificationError):
+                raise ConfigError(f"cannot verify {self.login.url}: {error}; set MW_TLS_CA to the CA's file") from None
+            if not isinstance(error, _NETWORK_ERRORS):
+                raise
+            if not aborted:
+                self.avoid(master)
+            raise Interrupted(error) from None
+        self.has_responded = True
+        if response.raw.status >= 300:
+            with response:
+                raise _failure(_read_problem(response.raw))
+        return response
+
+    def _connection(self, master: int) -> http.client.HTTPConnection:
+        with contextlib.suppress(IndexError):
+            return self._idle[master].pop()
+        url = self.masters[master]
+        if url.scheme == "https":
+            return http.client.HTTPSConnection(url.netloc, timeout=_CONNECT_TIMEOUT, context=self._tls)
+        return http.client.HTTPConnection(url.netloc, timeout=_CONNECT_TIMEOUT)
+
+    def read(self, method: str, path: str, body: object = None, timeout: float = _READ_TIMEOUT) -> bytes:
+        """Return a response's body. The request must be safe to repeat."""
+        backoff = Backoff(self)
+        while True:
+            try:
+                with self.open(method, path, body, timeout) as response:
+                    return response.raw.read()
+            except Interrupted as error:
+                backoff.pause(error)
+
+    def call(self, method: str, path: str, body: object = None) -> Document:
+        """Like `read`, for a JSON response."""
+        document: Document = json.loads(self.read(method, path, body) or b"{}")
+        return document
+
+    def stream(self, method: str, path: str, body: object = None) -> Generator[Document, None, None]:
+        """Yield a stream's frames. After a failure, yield `{"restart": True}` and start again."""
+        backoff = Backoff(self)
+        while True:
+            try:
+                with self.open(method, path, body) as response:
+                    opened = time.monotonic()
+                    try:
+                        yield from response.frames()
+                    finally:
+                        if time.monotonic() - opened > _READ_TIMEOUT:
+                            backoff.reset()
+                return
+            except Interrupted as error:
+                backoff.pause(error)
+            yield {"restart": True}
+
+
+def _parse_url(text: str) -> SplitResult:
+    with contextlib.suppress(ValueError):
+        url = urlsplit(text.rstrip("/"))
+        if url.scheme in ("http", "https") and url.hostname and url.port != 0 and not url.username:
+            return url
+    raise ConfigError(f"invalid URL {text!r}: use a form such as https://mw.example.com:7181")
+
+
+def _read_problem(response: http.client.HTTPResponse) -> Document:
+    data = response.read()
+    with contextlib.suppress(ValueError, TypeError):
+        return {**json.loads(data), "status": response.status}
+    return {"status": response.status, "detail": f"HTTP status {response.status}: {data[:200]!r}"}

@@ -1,0 +1,117 @@
+"""The running job as task functions see it, and the registries of handlers and middleware."""
+
+from __future__ import annotations
+
+import contextlib
+import inspect
+import json
+from collections.abc import Callable, Iterator
+from contextvars import ContextVar
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, TypeVar
+
+from ._codec import encode, wire_bytes
+from ._http import Document
+
+
+class Job:
+    """One attempt of a task. `current_job` returns it."""
+
+    def __init__(self, job: Document, report_progress: Callable[[float, str], None]) -> None:
+        self._job, self._report_progress = job, report_progress
+        self._dependencies: dict[str, Document] | None = None
+        self.task_id: str = job["task"]
+        self.handler: str = job["handler"]
+        self.payload: Any = job.get("payload")
+        self.queue: str = job.get("queue", "default")
+        self.worker: str = job.get("worker", "")
+        self.attempt: int = job["attempt"]
+        """The attempt's number, starting at 1. Snoozed and interrupted attempts count too."""
+        self.position: int | None = job["index"] - 1 if "index" in job else None
+        """The element's position in the input of `map`, starting at 0."""
+        self.idempotency_key: str = job["idempotency_key"]
+        """A UUID that is the same in every attempt."""
+        self.fence: int = job["fence"]
+        """The fencing token, which grows with every attempt."""
+        self.env: dict[str, str] = job.get("env", {})
+        self.secrets: dict[str, str] = job.get("secrets", {})
+        self.scheduled_at = datetime.fromisoformat(job["scheduled_at"]) if "scheduled_at" in job else None
+
+    def __repr__(self) -> str:
+        return f"<Job {self.task_id} {self.handler} attempt {self.attempt}>"
+
+    def progress(self, fraction: float, text: str = "") -> None:
+        """Report the completed fraction, from 0 to 1, with one line of text."""
+        self._report_progress(min(1.0, max(0.0, float(fraction))), str(text)[:200])
+
+    def result_of(self, dependency: str) -> Any:
+        """Return a dependency's result, given its task ID or step name. An array's result is a list.
+
+        A result that is not JSON is returned as text.
+        """
+        found = self._dependency(dependency)
+        if "elements" in found:
+            return [_parse_result(element["result"]) for element in found["elements"]]
+        return _parse_result(found.get("result"))
+
+    def _dependency(self, name: str) -> Document:
+        if self._dependencies is None:
+            self._dependencies = {key: d for d in self._job.get("after", ()) for key in (d.get("name"), d["task"])}
+        if name in self._dependencies:
+            return self._dependencies[name]
+        raise KeyError(f"{name!r} is not a dependency of {self.task_id}")
+
+
+def _parse_result(field: Any) -> Any:
+    data = wire_bytes(field)
+    try:
+        return json.loads(data) if data else None
+    except ValueError:
+        return data.decode(errors="surrogateescape")
+
+
+running_job: ContextVar[Job | None] = ContextVar("mwqueue.job", default=None)
+
+
+def current_job() -> Job:
+    """Return the job that the calling task function is running."""
+    if (job := running_job.get()) is None:
+        raise RuntimeError("no task is running: submit the function instead of calling it, or use mwqueue.inline()")
+    return job
+
+
+def progress(fraction: float, text: str = "") -> None:
+    """Report the running task's progress. Outside a task, this function does nothing."""
+    if job := running_job.get():
+        job.progress(fraction, text)
+
+
+@dataclass(frozen=True)
+class Handler:
+    """What a worker needs to run a kind of task."""
+
+    call: Callable[[Job], Any]
+    is_async: bool = False
+    origin: str = ""  # where the function is defined
+    retry_on: tuple[type[BaseException], ...] = (BaseException,)
+    encode_result: Callable[[Any], str] = encode
+
+
+handlers: dict[str, Handler] = {}
+middlewares: list[Callable[[Job], contextlib.AbstractContextManager[object]]] = []
+
+M = TypeVar("M", bound=Callable[[Job], Iterator[None]])
+
+
+def middleware(function: M) -> M:
+    """Register a generator that wraps every job in this process, like `contextlib.contextmanager`.
+
+    The task runs at the `yield`, where its exception is raised too. The middleware can raise a
+    different exception, but cannot suppress it. The first middleware is the outermost.
+    """
+    is_generator: bool = inspect.isgeneratorfunction(function)
+    if not is_generator:
+        raise TypeError(f"the middleware {function!r} must be a plain function that contains one yield")
+    middlewares.append(contextlib.contextmanager(function))
+    return function

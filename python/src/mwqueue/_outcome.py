@@ -1,0 +1,56 @@
+"""Conversion between exceptions and the records of attempts."""
+
+from __future__ import annotations
+
+import json
+import re
+import traceback
+from typing import Any
+
+from ._codec import decode, wire_bytes
+from ._errors import RemoteTraceback, ResultError, TaskCancelled, TaskError, TaskFailed, TaskTimedOut
+from ._http import Document
+
+_SEPARATOR = "--- the task raised an exception ---\n"
+_MAX_MESSAGE = 1000  # The server keeps only the end of stderr, and the frames must fit too.
+_ERROR = re.compile(r"([\w.<>]+): (.*)", re.DOTALL)
+_CLASSES = {"timed_out": TaskTimedOut, "expired": TaskTimedOut, "cancelled": TaskCancelled, "skipped": TaskCancelled}
+
+
+def describe_exception(error: BaseException) -> tuple[str, str]:
+    """Return the `error` of a report, and the text to append to the attempt's stderr."""
+    kind = type(error)
+    name = kind.__qualname__ if kind.__module__ == "builtins" else f"{kind.__module__}.{kind.__qualname__}"
+    details = traceback.TracebackException.from_exception(error)
+    while len(details.stack) > 1 and details.stack[0].filename.startswith(__file__.removesuffix("_outcome.py")):
+        del details.stack[0]
+    text = "".join(part if len(part) <= _MAX_MESSAGE else part[:_MAX_MESSAGE] + "…\n" for part in details.format())
+    return f"{name}: {str(details)[:_MAX_MESSAGE]}", _SEPARATOR + text
+
+
+def task_error(task_id: str, state: str, attempt: Document, message: str = "") -> TaskError:
+    """Return the exception for a task that did not succeed, given its last attempt."""
+    stderr = wire_bytes(attempt.get("stderr")).decode(errors="replace")
+    cause = attempt.get("error") or message
+    if not cause and attempt.get("exit") and state == "failed":
+        cause = f"exit code {attempt['exit']}"
+    summary = f"{task_id} {'was ' if state in ('cancelled', 'skipped', 'lost') else ''}{state.replace('_', ' ')}"
+    if not cause.startswith(task_id):
+        summary += f": {cause}" if cause else ""
+    error = _CLASSES.get(state, TaskFailed)(cause if cause.startswith(task_id) else summary)
+    error.task_id, error.state, error.remote_message = task_id, state, cause
+    match = _ERROR.fullmatch(cause)
+    if match and (_SEPARATOR in stderr or match[1] in stderr):
+        error.remote_type, error.remote_message = match.groups()
+        error.remote_traceback = stderr = stderr.rpartition(_SEPARATOR)[2]
+    if stderr:
+        error.__cause__ = RemoteTraceback("\n" + stderr.rstrip())
+    return error
+
+
+def decode_result(task_id: str, data: bytes, hint: Any) -> Any:
+    """Decode a handler's JSON result."""
+    try:
+        return decode(json.loads(data), hint) if data else None
+    except (TypeError, ValueError, ArithmeticError) as error:
+        raise ResultError(f"cannot decode the result of {task_id}, {data[:80]!r}: {error}") from error

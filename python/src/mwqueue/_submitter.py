@@ -1,0 +1,87 @@
+"""Automatic batching of submits."""
+
+from __future__ import annotations
+
+import threading
+from collections import deque
+from collections.abc import Sequence
+from concurrent.futures import Future
+from dataclasses import dataclass, field
+
+from ._errors import APIError
+from ._http import Document, Transport
+
+_MAX_TASKS = 1000
+_MAX_BYTES = 4 << 20
+_IDLE_SECONDS = 10.0
+
+
+@dataclass(slots=True)
+class Submission:
+    """An encoded task request. Its future receives the task's reference."""
+
+    body: bytes
+    alone: bool = False
+    future: Future[Document] = field(default_factory=Future)
+
+
+class Submitter:
+    """Sends a request immediately if none is in flight. Otherwise the request joins the next batch."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+        self._changed = threading.Condition(threading.Lock())
+        self._queue: deque[Submission] = deque()
+        self._has_thread = False
+
+    def add(self, submissions: Sequence[Submission]) -> None:
+        """Queue requests. A request whose future is cancelled in time is not sent."""
+        with self._changed:
+            self._queue += submissions
+            if not self._has_thread:
+                threading.Thread(target=self._run, name="mwqueue-submit", daemon=True).start()
+                self._has_thread = True
+            self._changed.notify()
+
+    def _run(self) -> None:
+        while batch := self._take():
+            batch = [each for each in batch if each.future.set_running_or_notify_cancel()]
+            try:
+                self._send(batch)
+            except Exception as error:
+                # The queued requests have waited through the same outage.
+                with self._changed:
+                    queued, self._queue = self._queue, deque()
+                for each in batch + [each for each in queued if each.future.set_running_or_notify_cancel()]:
+                    if not each.future.done():
+                        each.future.set_exception(error)
+
+    def _take(self) -> list[Submission]:
+        with self._changed:
+            if not self._changed.wait_for(lambda: self._queue, _IDLE_SECONDS):
+                self._has_thread = False
+                return []
+            batch = [self._queue.popleft()]
+            size = len(batch[0].body)
+            while self._queue and not batch[0].alone and not self._queue[0].alone and len(batch) < _MAX_TASKS:
+                size += len(self._queue[0].body)
+                if size > _MAX_BYTES:
+                    break
+                batch.append(self._queue.popleft())
+            return batch
+
+    def _send(self, batch: list[Submission]) -> None:
+        if not batch:
+            return
+        try:
+            refs = self._transport.call("POST", "/tasks", b"[%b]" % b",".join(each.body for each in batch))["tasks"]
+        except APIError as error:
+            if len(batch) == 1:
+                batch[0].future.set_exception(error)
+                return
+            # Bisect, so that only the invalid request fails. Idempotency keys prevent duplicates.
+            self._send(batch[: len(batch) // 2])
+            self._send(batch[len(batch) // 2 :])
+            return
+        for each, ref in zip(batch, refs, strict=True):
+            each.future.set_result(ref)

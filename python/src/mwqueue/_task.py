@@ -1,0 +1,186 @@
+"""The `task` decorator."""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+import functools
+import inspect
+import os
+import sys
+from collections.abc import Callable, Coroutine, Iterable
+from dataclasses import dataclass
+from typing import Any, Generic, ParamSpec, Protocol, Self, TypeVar, Unpack, overload
+
+from ._array import ArrayHandle
+from ._client import Client, default_client, json_decoder, task_ref
+from ._errors import Permanent
+from ._handle import Decoder, Handle
+from ._http import Document
+from ._job import Handler, Job, handlers
+from ._options import Options, to_fields
+from ._signature import Signature
+
+P = ParamSpec("P")
+R = TypeVar("R")
+Exceptions = type[BaseException] | tuple[type[BaseException], ...]
+
+
+@dataclass(frozen=True)
+class Call(Generic[R]):
+    """A task with its arguments and options that has not been submitted. See `Task.prepare`."""
+
+    _request: Document
+    _decoder: Decoder[R]
+
+    def _schedule_fields(self) -> Document:
+        return {"task": self._request}
+
+
+class Task(Generic[P, R]):
+    """A function that workers can run. Calling it directly runs it in the current process."""
+
+    def __init__(self, function: Callable[P, Any], name: str, options: Options) -> None:
+        functools.update_wrapper(self, function)
+        self.function, self.name = function, name
+        self._signature = Signature(function)
+        self._options, self._fields = options, {**to_fields(options), "handler": name}
+        self._client: Client | None = None
+
+    def __repr__(self) -> str:
+        return f"<Task {self.name}>"
+
+    def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
+        result: R = self.function(*args, **kwargs)
+        return result
+
+    def options(self, **options: Unpack[Options]) -> Self:
+        """Return a copy of the task with other options, as in `resize.options(delay="5m").submit(path)`."""
+        other = copy.copy(self)
+        other._options = self._options | options
+        other._fields = {**to_fields(other._options), "handler": self.name}
+        return other
+
+    def using(self, client: Client) -> Self:
+        """Return a copy of the task that uses the given client instead of the default client."""
+        other = copy.copy(self)
+        other._client = client
+        return other
+
+    @property
+    def _target(self) -> Client:
+        return self._client or default_client()
+
+    @functools.cached_property
+    def _decoder(self) -> Decoder[R]:
+        return json_decoder(self._signature.hints.get("return", Any))
+
+    def prepare(self, /, *args: P.args, **kwargs: P.kwargs) -> Call[R]:
+        """Bind the arguments without submitting, for `submit_all` or a schedule."""
+        return Call({**self._fields, "run": self._signature.to_payload(args, kwargs)}, self._decoder)
+
+    def submit(self, /, *args: P.args, **kwargs: P.kwargs) -> Handle[R]:
+        """Submit a call. When this method returns, the task is stored durably."""
+        request = self.prepare(*args, **kwargs)._request
+        return self._target._submit(request, self._decoder)
+
+    async def asubmit(self, /, *args: P.args, **kwargs: P.kwargs) -> Handle[R]:
+        """Like `submit`, for asyncio."""
+        request = self.prepare(*args, **kwargs)._request
+        return await self._target._asubmit(request, self._decoder)
+
+    def map(self, values: Iterable[Any], /, *more: Iterable[Any], **kwargs: Any) -> ArrayHandle[R]:
+        """Submit one job array that calls the function once per value.
+
+        Further iterables of the same length supply further positional arguments. Every call
+        receives the keyword arguments.
+        """
+        payloads = [self._signature.to_payload(args, kwargs) for args in zip(values, *more, strict=True)]
+        return self._target._submit_array(self._fields, payloads, self._decoder)
+
+    async def amap(self, values: Iterable[Any], /, *more: Iterable[Any], **kwargs: Any) -> ArrayHandle[R]:
+        """Like `map`, for asyncio."""
+        return await asyncio.to_thread(self.map, values, *more, **kwargs)
+
+    def attach(self, task_id: str | int) -> Handle[R]:
+        """Return the handle of an earlier call of this function. It makes no request."""
+        return Handle(self._target._backend, task_ref(task_id), self._decoder)
+
+    def _run(self, job: Job) -> Any:
+        try:
+            bound = self._signature.from_payload(job)
+        except (TypeError, ValueError, ArithmeticError) as error:
+            raise Permanent(f"invalid arguments for {self.name}: {error}") from None
+        return self.function(*bound.args, **bound.kwargs)
+
+
+class AsyncTask(Task[P, R]):
+    """The task of an `async def` function. Calling it directly returns a coroutine."""
+
+    def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> Coroutine[Any, Any, R]:  # type: ignore[override]
+        coroutine: Coroutine[Any, Any, R] = self.function(*args, **kwargs)
+        return coroutine
+
+
+class _Decorator(Protocol):
+    @overload
+    def __call__(self, function: Callable[P, Coroutine[Any, Any, R]], /) -> AsyncTask[P, R]: ...
+    @overload
+    def __call__(self, function: Callable[P, R], /) -> Task[P, R]: ...
+
+
+@overload
+def task(function: Callable[P, Coroutine[Any, Any, R]], /) -> AsyncTask[P, R]: ...
+@overload
+def task(function: Callable[P, R], /) -> Task[P, R]: ...
+@overload
+def task(*, name: str | None = None, retry_on: Exceptions = ..., **options: Unpack[Options]) -> _Decorator: ...
+def task(
+    function: Callable[..., Any] | None = None,
+    /,
+    *,
+    name: str | None = None,
+    retry_on: Exceptions = BaseException,
+    **options: Unpack[Options],
+) -> Any:
+    """Turn a function into a `Task`, and register it for workers that import its module.
+
+    `name` is the handler's name, by default "module.function". Only the exceptions in `retry_on`
+    are retried. The other options are the defaults of every submit.
+    """
+    to_fields(options)
+    retried = retry_on if isinstance(retry_on, tuple | list) else (retry_on,)
+    if not all(isinstance(kind, type) and issubclass(kind, BaseException) for kind in retried):
+        raise TypeError(f"retry_on must be an exception class or a tuple of them, not {retry_on!r}")
+
+    def decorate(function: Callable[..., Any]) -> Task[Any, Any]:
+        if not callable(function):
+            raise TypeError(f"cannot make a task of {function!r}; pass options by keyword, as in @task(name=...)")
+        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+            raise TypeError(f"{function.__qualname__} is a generator; a task must return its result")
+        origin = f"{_module_name(function)}.{function.__qualname__}"
+        is_async = inspect.iscoroutinefunction(function)
+        result: Task[Any, Any] = (AsyncTask if is_async else Task)(function, name or origin, options)
+        if (other := handlers.get(result.name)) and other.origin != origin:
+            raise ValueError(f"the task name {result.name!r} is already used by {other.origin}")
+        handlers[result.name] = Handler(result._run, is_async, origin, tuple(retried))
+        return result
+
+    return decorate if function is None else decorate(function)
+
+
+def _module_name(function: Callable[..., Any]) -> str:
+    """Return the name under which a worker imports the function's module, even if it runs as a script."""
+    if function.__module__ not in ("__main__", "__mp_main__"):
+        return function.__module__
+    main = sys.modules[function.__module__]
+    if main.__spec__:
+        return main.__spec__.name
+    return os.path.splitext(os.path.basename(getattr(main, "__file__", "__main__")))[0]
+
+
+def submit_all(calls: Iterable[Call[R]], client: Client | None = None) -> list[Handle[R]]:
+    """Submit independent tasks in few requests. If this function raises, some of the tasks may exist."""
+    target, listed = client or default_client(), list(calls)
+    refs = target._backend.submit([call._request for call in listed])
+    return [target._handle(ref.result(), call._decoder) for call, ref in zip(listed, refs, strict=True)]

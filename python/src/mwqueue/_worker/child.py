@@ -1,0 +1,183 @@
+"""A child process, which imports the task modules and runs jobs.
+
+The supervisor sends one JSON object per line: a job, or {"stop": ID}. The child sends "ready" or
+"fatal" once, and then "progress" and "report" messages.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import contextvars
+import ctypes
+import importlib
+import json
+import logging
+import os
+import signal
+import socket
+import sys
+import threading
+import traceback
+from collections.abc import Callable, Iterable
+from concurrent.futures import ThreadPoolExecutor
+
+from .. import _pickled
+from .._attempt import Attempt, Tee
+from .._errors import Stopped
+from .._http import Document
+from .._job import Job, handlers
+from .settings import LOG_FORMAT, Settings
+
+STOP_SIGNAL = signal.SIGUSR1
+
+
+class _Channel:
+    def __init__(self, descriptor: int) -> None:
+        self._socket = socket.socket(fileno=descriptor)
+        self._socket.set_inheritable(False)
+        self._lock = threading.Lock()
+        self._pid = os.getpid()
+
+    def messages(self) -> Iterable[Document]:
+        return map(json.loads, self._socket.makefile("rb"))
+
+    def send(self, **message: object) -> None:
+        if os.getpid() != self._pid:  # The task has forked.
+            if "report" in message:
+                os._exit(0)
+            return
+        # One line break before the message ends a line that an exception has cut off.
+        data = b"\n%b\n" % json.dumps(message).encode()
+        with self._lock:
+            self._socket.sendall(data)
+
+    def attempt(self, job: Document) -> Attempt:
+        return Attempt(Job(job, lambda part, text: self.send(progress={"id": job["id"], "part": part, "text": text})))
+
+
+class _SerialRunner:
+    """Runs one job at a time in the main thread, where a signal can interrupt blocking calls."""
+
+    def __init__(self, channel: _Channel) -> None:
+        self._channel = channel
+        self._loop = asyncio.Runner()
+        self._stop: Callable[[], object] | None = None
+        signal.signal(STOP_SIGNAL, self._on_signal)
+
+    def _on_signal(self, *_: object) -> None:
+        stop, self._stop = self._stop, None
+        if stop:
+            stop()
+
+    def handle(self, job: Document) -> None:
+        attempt = self._channel.attempt(job)
+        try:
+            if attempt.is_async:
+                loop = self._loop.get_loop()
+                task = loop.create_task(attempt.arun())
+                self._stop = lambda: loop.call_soon_threadsafe(task.cancel)
+                report = loop.run_until_complete(task)
+            else:
+                self._stop = _raise_stopped
+                report = contextvars.copy_context().run(attempt.run)
+            self._stop = None
+        except (Stopped, asyncio.CancelledError) as error:
+            report = attempt.failure(error)
+        self._channel.send(report={**report, "id": job["id"]})
+
+
+def _raise_stopped() -> None:
+    raise Stopped
+
+
+class _ConcurrentRunner:
+    """Runs plain functions in threads, and all `async def` functions on one event loop."""
+
+    def __init__(self, channel: _Channel, threads: int) -> None:
+        self._channel = channel
+        self._threads = ThreadPoolExecutor(threads, "task")
+        self._loop = asyncio.new_event_loop()
+        self._tasks: dict[str, asyncio.Task[Document]] = {}
+        self._lock = threading.Lock()
+        self._thread_ids: dict[str, int] = {}  # by job
+        threading.Thread(target=self._loop.run_forever, name="event-loop", daemon=True).start()
+
+    def handle(self, message: Document) -> None:
+        if "stop" in message:
+            self._stop(message["stop"])
+        elif (attempt := self._channel.attempt(message)).is_async:
+            self._loop.call_soon_threadsafe(self._start_task, message["id"], attempt)
+        else:
+            self._threads.submit(contextvars.copy_context().run, self._run_in_thread, message["id"], attempt)
+
+    def _start_task(self, job_id: str, attempt: Attempt) -> None:
+        def report(task: asyncio.Task[Document]) -> None:
+            del self._tasks[job_id]
+            fields = attempt.failure(Stopped()) if task.cancelled() else task.result()
+            self._channel.send(report={**fields, "id": job_id})
+
+        self._tasks[job_id] = self._loop.create_task(attempt.arun())
+        self._tasks[job_id].add_done_callback(report)
+
+    def _run_in_thread(self, job_id: str, attempt: Attempt) -> None:
+        try:
+            self._thread_ids[job_id] = threading.get_ident()
+            report = attempt.run()
+            with self._lock:
+                self._thread_ids.pop(job_id, None)
+                _raise_in_thread(threading.get_ident(), None)
+        except Stopped as error:
+            report = attempt.failure(error)
+        self._channel.send(report={**report, "id": job_id})
+
+    def _stop(self, job_id: str) -> None:
+        self._loop.call_soon_threadsafe(lambda: job_id in self._tasks and self._tasks[job_id].cancel())
+        with self._lock:
+            if thread_id := self._thread_ids.pop(job_id, None):
+                _raise_in_thread(thread_id, Stopped)
+
+
+def _raise_in_thread(thread_id: int, kind: type[BaseException] | None) -> None:
+    """Raise an exception when the thread next runs Python code. None withdraws a pending exception."""
+    ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread_id), ctypes.py_object(kind) if kind else None)
+
+
+def _exit_with_supervisor(lifeline: int) -> None:
+    os.read(lifeline, 1)
+    os.killpg(0, signal.SIGKILL)
+
+
+def _load(settings: Settings) -> None:
+    if settings.django:
+        importlib.import_module("mwqueue.django").setup_worker()
+    for module in settings.modules:
+        importlib.import_module(module)
+    if settings.allow_pickle:
+        _pickled.register()
+    else:
+        handlers.pop(_pickled.HANDLER, None)
+
+
+def main() -> None:
+    """Serve the supervisor until it closes the channel."""
+    channel, lifeline, settings = _Channel(int(sys.argv[1])), int(sys.argv[2]), Settings(**json.loads(sys.argv[3]))
+    del sys.argv[1:]
+    os.set_inheritable(lifeline, False)
+    threading.Thread(target=_exit_with_supervisor, args=(lifeline,), daemon=True).start()
+    # Service managers send SIGTERM to every process, but only the supervisor may stop jobs.
+    signal.signal(signal.SIGTERM, lambda *_: None)
+    os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
+    sys.stdout, sys.stderr = Tee("stdout", sys.stdout), Tee("stderr", sys.stderr)
+    try:
+        _load(settings)
+    except (Exception, SystemExit) as error:
+        is_missing = isinstance(error, ModuleNotFoundError) and error.name in settings.modules
+        channel.send(fatal=f"{error} in {os.getcwd()} or PYTHONPATH" if is_missing else traceback.format_exc())
+        return
+    logging.basicConfig(level=settings.log_level, format=LOG_FORMAT)  # unless the modules have configured logging
+    runner = _SerialRunner(channel) if settings.pool == "process" else _ConcurrentRunner(channel, settings.concurrency)
+    channel.send(ready=sorted(handlers))
+    with contextlib.suppress(ConnectionError):
+        for message in channel.messages():
+            runner.handle(message)

@@ -1,0 +1,222 @@
+"""One registration of the worker: heartbeats, fetches and reports. See docs/reference/remote-workers.md."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import logging
+import queue
+import threading
+import time
+from collections.abc import Callable
+from typing import Any
+
+from .._errors import APIError
+from .._http import Document, Interrupted, Transport
+from .pool import Pool
+
+log = logging.getLogger("mwqueue.worker")
+
+_PREFETCH = 500  # The master decides how many jobs the worker gets beyond its slots.
+_FETCH_WAIT = 20
+_MAX_REPORTS = 5000
+_MAX_REPORT_BYTES = 4 << 20
+_PROGRESS_INTERVAL = 0.2
+
+
+class LeaseExpired(Exception):
+    """The master has reassigned the worker's jobs, or may do so at any time."""
+
+
+class Caller:
+    """Sends requests from a daemon thread, one at a time, so that a waiting request never delays the exit."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+        self._loop = asyncio.get_running_loop()
+        self._requests: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
+        threading.Thread(target=self._serve, daemon=True).start()
+
+    def close(self) -> None:
+        """End the thread after its current request."""
+        self._requests.put(None)
+
+    async def call(self, method: str, path: str, body: Callable[[], Document | None], timeout: float) -> Document:
+        """Repeat a request until a master responds. `body` is called for each attempt."""
+        failures = 0
+        while True:
+            try:
+                return await self._once(method, path, body(), timeout)
+            except APIError as error:
+                if error.code == "lease_expired":
+                    raise LeaseExpired from None
+                if error.status < 500 and error.status != 429:
+                    raise
+                cause: Exception = error
+            except Interrupted as error:
+                cause = error
+            failures += 1
+            if failures % 60 == 5:
+                log.warning("cannot reach mw at %s: %s; retrying", self._transport.login.url, cause)
+            await asyncio.sleep(min(1.0, 0.01 * 2 ** min(failures, 10)))
+
+    def _once(self, method: str, path: str, body: Document | None, timeout: float) -> asyncio.Future[Document]:
+        future: asyncio.Future[Document] = self._loop.create_future()
+
+        def resolve(setter: Callable[[Any], None], value: object) -> None:
+            if not future.cancelled():
+                setter(value)
+
+        def request() -> None:
+            try:
+                with self._transport.open(method, path, body, timeout) as response:
+                    document = json.loads(response.raw.read() or b"{}")
+                self._loop.call_soon_threadsafe(resolve, future.set_result, document)
+            except Exception as error:
+                self._loop.call_soon_threadsafe(resolve, future.set_exception, error)
+
+        self._requests.put(request)
+        return future
+
+    def _serve(self) -> None:
+        with contextlib.suppress(RuntimeError):  # The loop is closed.
+            while request := self._requests.get():
+                request()
+
+
+class Lease:
+    """Exchanges jobs and reports between the master and a pool, until the lease expires."""
+
+    def __init__(self, transport: Transport, pool: Pool, slots: int, registration: Document, sent: float) -> None:
+        self._transport, self._pool, self._slots = transport, pool, slots
+        self._path, self._ttl = f"/remote-workers/{registration['instance']}", registration["ttl"]
+        self._renewed = sent
+        self._held: set[str] = set()
+        self._stopping: set[str] = set()
+        self._reports: list[Document] = []
+        self._has_reports, self._has_news, self._is_idle = asyncio.Event(), asyncio.Event(), asyncio.Event()
+        self._draining = False
+        self._deadline: asyncio.TimerHandle | None = None
+
+    async def run(self, shutdown: asyncio.Event) -> None:
+        """Serve until `shutdown` is set and all jobs are reported. Raises `LeaseExpired`."""
+        callers = [Caller(self._transport) for _ in range(3)]
+        loops = self._heartbeats(callers[0]), self._fetches(callers[1]), self._send_reports(callers[2])
+        tasks = [asyncio.create_task(each) for each in (*loops, self._watch_expiry(), self._drain(shutdown))]
+        try:
+            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+            for task in tasks:
+                task.cancel()
+            for outcome in await asyncio.gather(*done, return_exceptions=True):
+                if outcome:
+                    raise outcome
+            with contextlib.suppress(LeaseExpired, TimeoutError):
+                await asyncio.wait_for(callers[2].call("DELETE", self._path, lambda: None, 5), 5)
+        finally:
+            for each in (*tasks, self._deadline):
+                if each:
+                    each.cancel()
+            for caller in callers:
+                caller.close()
+
+    def report(self, report: Document) -> None:
+        """Queue a job's report."""
+        if report["outcome"] == "revoked":
+            self._release(report["id"])
+        elif report["id"] in self._held:
+            self._reports.append(report)
+            self._has_reports.set()
+
+    def send_heartbeat_soon(self) -> None:
+        """Publish new progress."""
+        self._has_news.set()
+
+    def _release(self, job_id: str) -> None:
+        self._held.discard(job_id)
+        self._stopping.discard(job_id)
+        if not self._held:
+            self._is_idle.set()
+
+    async def _drain(self, shutdown: asyncio.Event) -> None:
+        await shutdown.wait()
+        self._draining = True
+        self._has_news.set()
+        self._pool.return_queued()
+        while self._held:
+            self._is_idle.clear()
+            await self._is_idle.wait()
+
+    async def _watch_expiry(self) -> None:
+        while (remaining := self._renewed + self._ttl - time.monotonic()) > 0:
+            await asyncio.sleep(remaining)
+        raise LeaseExpired
+
+    async def _heartbeats(self, caller: Caller) -> None:
+        sent = 0.0
+
+        def body() -> Document:
+            nonlocal sent
+            sent = time.monotonic()
+            self._has_news.clear()
+            return {"draining": self._draining, "progress": list(self._pool.progress.values())[:400]}
+
+        while True:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(min(self._ttl / 4, 5)):
+                    await self._has_news.wait()
+            state = await caller.call("POST", self._path + "/heartbeat", body, self._ttl / 3)
+            self._renewed = sent
+            if self._deadline:
+                self._deadline.cancel()
+            if "stop_in" in state:
+                loop = asyncio.get_running_loop()
+                self._deadline = loop.call_later(state["stop_in"], self._pool.stop_all, "interrupted")
+            await asyncio.sleep(_PROGRESS_INTERVAL)
+
+    async def _fetches(self, caller: Caller) -> None:
+        def body() -> Document:
+            room = 0 if self._draining else max(0, self._slots + _PREFETCH - len(self._held))
+            return {"held": list(self._held), "stopping": list(self._stopping), "max": room, "wait": _FETCH_WAIT}
+
+        while True:
+            fetched = await caller.call("POST", self._path + "/fetch", body, _FETCH_WAIT + 10)
+            for stop in fetched["stop"]:
+                if stop["id"] in self._held:
+                    self._stopping.add(stop["id"])
+                    self._pool.stop(stop["id"], stop["reason"])
+            jobs = [job for job in fetched["jobs"] if job["id"] not in self._held]
+            self._held.update(job["id"] for job in jobs)
+            if self._draining:
+                for job in jobs:
+                    self.report({"id": job["id"], "outcome": "returned"})
+            else:
+                self._pool.add(jobs)
+
+    async def _send_reports(self, caller: Caller) -> None:
+        while True:
+            await self._has_reports.wait()
+            count = size = 0
+            for report in self._reports[:_MAX_REPORTS]:
+                size += sum(len(value) for value in report.values() if isinstance(value, str))
+                if count and size > _MAX_REPORT_BYTES:
+                    break
+                count += 1
+            batch, self._reports = self._reports[:count], self._reports[count:]
+            if not self._reports:
+                self._has_reports.clear()
+            await self._deliver(caller, batch)
+            for report in batch:
+                self._release(report["id"])
+
+    async def _deliver(self, caller: Caller, batch: list[Document]) -> None:
+        try:
+            await caller.call("POST", self._path + "/reports", lambda: {"reports": batch}, 60)
+        except APIError as error:
+            if error.status in (401, 403) or not any("result" in report for report in batch):
+                raise
+            for report in batch:
+                if len(batch) == 1:
+                    message = f"the master rejected the result: {error}"
+                    report = {"id": report["id"], "outcome": "failed", "error": message, "permanent": True}
+                await self._deliver(caller, [report])

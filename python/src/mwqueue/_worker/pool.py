@@ -1,0 +1,255 @@
+"""The pool of child processes: dispatch, timeouts, cancellation, crashes and recycling."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import signal
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from .._http import Document
+from .._options import format_duration
+from .process import Process
+from .settings import Settings, WorkerError
+
+log = logging.getLogger("mwqueue.worker")
+
+_MAX_QUEUED_SECONDS = 1.0  # After this time, another worker may have a free slot.
+
+
+@dataclass(eq=False)
+class _Job:
+    fields: Document
+    received: float
+    slots: int
+    child: _Child | None = None
+    started: float = 0
+    stop_reason: str | None = None
+    timer: asyncio.TimerHandle | None = None
+
+
+@dataclass(eq=False)
+class _Child:
+    process: Process
+    ready: bool = False
+    retiring: bool = False  # The child gets no more jobs, and has been replaced.
+    killed: bool = False
+    started_jobs: int = 0
+    jobs: set[_Job] = field(default_factory=set)
+
+
+class Pool:
+    """Runs jobs in child processes. It passes exactly one report per job to `on_report`."""
+
+    def __init__(
+        self, settings: Settings, on_report: Callable[[Document], None], on_progress: Callable[[], None]
+    ) -> None:
+        self._settings, self._on_report, self._on_progress = settings, on_report, on_progress
+        self._loop = asyncio.get_running_loop()
+        self._is_serial = settings.pool == "process"
+        self._children: dict[Process, _Child] = {}
+        self._jobs: dict[str, _Job] = {}
+        self._queued: dict[str, _Job] = {}  # oldest first
+        self._free_slots = settings.concurrency
+        self._return_timer: asyncio.TimerHandle | None = None
+        self._closed = self._loop.create_future()
+        self._closing = False
+        self._handlers: asyncio.Future[list[str]] = self._loop.create_future()
+        self.progress: dict[str, Document] = {}
+
+    async def start(self) -> list[str]:
+        """Start the children, and return the names of their handlers once all of them are ready."""
+        for _ in range(self._settings.concurrency if self._is_serial else 1):
+            self._spawn()
+        return await self._handlers
+
+    async def close(self) -> None:
+        """Let the idle children exit, and kill the others."""
+        self._closing = True
+        for child in self._children.values():
+            if child.ready and not child.jobs:
+                self._retire(child)
+            else:
+                child.process.kill()
+        if self._children:
+            await self._closed
+
+    def add(self, jobs: list[Document]) -> None:
+        """Run jobs in order, as slots become free."""
+        now = time.monotonic()
+        for fields in jobs:
+            slots = min(fields.get("cpus", 1), self._settings.concurrency)
+            self._jobs[fields["id"]] = self._queued[fields["id"]] = _Job(fields, now, slots)
+        self._dispatch()
+        if self._queued and not self._return_timer:
+            self._return_timer = self._loop.call_later(_MAX_QUEUED_SECONDS, self._return_overdue)
+
+    def stop(self, job_id: str, reason: str, *, immediately: bool = False) -> None:
+        """Stop a job, and report `reason` as its outcome. Its process is killed after the grace period."""
+        if not (job := self._jobs.get(job_id)):
+            return
+        if not job.child:
+            self._finish(job, {"outcome": reason if reason in ("expired", "revoked") else "returned"})
+            return
+        if not job.stop_reason:
+            job.stop_reason = reason
+            self._set_timer(job, self._settings.grace, self._kill, job.child)
+            if self._is_serial:
+                job.child.process.interrupt()
+            else:
+                job.child.process.send({"stop": job_id})
+        if immediately:
+            self._kill(job.child)
+
+    def stop_all(self, reason: str, *, immediately: bool = False) -> None:
+        """Stop every job."""
+        for job_id in [*self._queued, *self._jobs]:
+            self.stop(job_id, reason, immediately=immediately)
+
+    def return_queued(self) -> None:
+        """Hand back the jobs that have not started."""
+        for job_id in list(self._queued):
+            self.stop(job_id, "returned")
+
+    def _return_overdue(self) -> None:
+        limit = time.monotonic() - _MAX_QUEUED_SECONDS
+        for job_id in [job_id for job_id, job in self._queued.items() if job.received <= limit]:
+            self.stop(job_id, "returned")
+        self._return_timer = self._loop.call_later(0.25, self._return_overdue) if self._queued else None
+        self._dispatch()
+
+    def _spawn(self) -> None:
+        if self._closing:
+            return
+        try:
+            process = Process(self._settings, self._on_message, self._on_exit)
+        except OSError as error:
+            self._start_failed(f"cannot start a child process: {error}")
+        else:
+            self._children[process] = _Child(process)
+
+    def _start_failed(self, message: str) -> None:
+        if not self._handlers.done():
+            self._closing = True
+            self._handlers.set_exception(WorkerError(message))
+        elif not self._closing:
+            log.error("%s; retrying in 1 s", message)
+            self._loop.call_later(1, self._spawn)
+
+    def _dispatch(self) -> None:
+        while self._queued:
+            job = next(iter(self._queued.values()))
+            if job.slots > self._free_slots or not (child := self._available_child()):
+                return
+            job.started = time.monotonic()
+            limits = {"timed_out": job.fields["timeout"]} if "timeout" in job.fields else {}
+            if "expires_in" in job.fields:
+                limits["expired"] = job.received + job.fields["expires_in"] - job.started
+                if limits["expired"] <= 0:
+                    self.stop(job.fields["id"], "expired")
+                    continue
+            if limits:
+                reason = min(limits, key=limits.__getitem__)
+                self._set_timer(job, limits[reason], self.stop, job.fields["id"], reason)
+            del self._queued[job.fields["id"]]
+            job.child = child
+            self._free_slots -= job.slots
+            child.jobs.add(job)
+            child.process.send({**job.fields, "worker": self._settings.name})
+            child.started_jobs += 1
+            if child.started_jobs == self._settings.max_tasks_per_child:
+                self._replace(child)
+
+    def _available_child(self) -> _Child | None:
+        for child in self._children.values():
+            if child.ready and not child.retiring and not (self._is_serial and child.jobs) and child.process.alive:
+                return child
+        return None
+
+    def _set_timer(self, job: _Job, delay: float, callback: Callable[..., None], *args: object) -> None:
+        if job.timer:
+            job.timer.cancel()
+        job.timer = self._loop.call_later(delay, callback, *args)
+
+    def _replace(self, child: _Child) -> None:
+        if not child.retiring:
+            child.retiring = True
+            self._spawn()
+
+    def _retire(self, child: _Child) -> None:
+        child.process.retire()
+        self._loop.call_later(self._settings.grace, child.process.kill)
+
+    def _kill(self, child: _Child) -> None:
+        child.killed = True
+        child.process.kill()
+        self._replace(child)
+
+    def _on_message(self, process: Process, message: Document) -> None:
+        child = self._children[process]
+        if report := message.get("report"):
+            if (job := self._jobs.get(report["id"])) and job.child is child:
+                self._on_job_report(job, child, report)
+        elif progress := message.get("progress"):
+            if progress["id"] in self._jobs:
+                self.progress[progress["id"]] = progress
+                self._on_progress()
+        elif "ready" in message:
+            child.ready = True
+            if not self._handlers.done() and all(each.ready for each in self._children.values()):
+                self._handlers.set_result(message["ready"])
+        else:
+            child.retiring = True
+            self._start_failed(f"cannot load the tasks: {message['fatal']}")
+        self._dispatch()
+
+    def _on_job_report(self, job: _Job, child: _Child, report: Document) -> None:
+        if job.stop_reason and self._is_serial:
+            # An interrupted function can leave locks held and subprocesses running.
+            self._kill(child)
+        # A function that finishes despite a cancellation keeps its outcome, but a time limit is final.
+        if job.stop_reason and (report["outcome"] != "done" or job.stop_reason not in ("cancelled", "interrupted")):
+            kept = {name: report[name] for name in ("stdout", "stderr", "took") if name in report}
+            report = {**kept, "outcome": job.stop_reason}
+        self._finish(job, report)
+        if child.retiring and not child.jobs:
+            self._retire(child)
+
+    def _on_exit(self, process: Process, code: int) -> None:
+        child = self._children.pop(process)
+        for job in list(child.jobs):
+            report = {"outcome": job.stop_reason or "interrupted"}
+            if not job.stop_reason and not child.killed:
+                report = {"outcome": "failed", "error": f"the task's process {_describe_exit(code)}"}
+            self._finish(job, {**report, "took": format_duration(time.monotonic() - job.started)})
+        if child.ready:
+            self._replace(child)
+        elif not child.retiring:
+            self._start_failed(f"a child process {_describe_exit(code)} while it imported the tasks")
+        if self._closing and not self._children and not self._closed.done():
+            self._closed.set_result(None)
+        self._dispatch()
+
+    def _finish(self, job: _Job, report: Document) -> None:
+        job_id = report["id"] = job.fields["id"]
+        del self._jobs[job_id]
+        self._queued.pop(job_id, None)
+        self.progress.pop(job_id, None)
+        if job.timer:
+            job.timer.cancel()
+        if job.child:
+            job.child.jobs.remove(job)
+            self._free_slots += job.slots
+            level = logging.DEBUG if report["outcome"] in ("done", "snoozed") else logging.WARNING
+            cause = f": {report['error']}" if "error" in report else ""
+            log.log(level, "%s (%s) %s%s", job.fields["task"], job.fields["handler"], report["outcome"], cause)
+        self._on_report(report)
+
+
+def _describe_exit(code: int) -> str:
+    if code >= 0:
+        return f"exited with code {code}"
+    name = next((each.name for each in signal.Signals if each == -code), f"signal {-code}")
+    return f"was killed by {name}" + (", possibly because it ran out of memory" if -code == signal.SIGKILL else "")

@@ -1,0 +1,122 @@
+"""The supervisor's side of one child process."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import dataclasses
+import json
+import os
+import signal
+import socket
+import subprocess
+import sys
+import threading
+from collections.abc import Callable
+
+from .._http import Document
+from .settings import Settings
+
+_BOOTSTRAP = "from mwqueue._worker.child import main; main()"
+
+
+class Process:
+    """A child in its own process group, which also contains the programs that its jobs start."""
+
+    def __init__(
+        self,
+        settings: Settings,
+        on_message: Callable[[Process, Document], None],
+        on_exit: Callable[[Process, int], None],
+    ) -> None:
+        self._on_message, self._on_exit = on_message, on_exit
+        self._loop = asyncio.get_running_loop()
+        self._socket, theirs = socket.socketpair()
+        lifeline, self._lifeline = os.pipe()  # The child kills its group when this pipe closes.
+        descriptors = theirs.fileno(), lifeline
+        arguments = [*map(str, descriptors), json.dumps(dataclasses.asdict(settings))]
+        self._popen = subprocess.Popen(
+            [sys.executable, "-u", "-c", _BOOTSTRAP, *arguments],
+            stdin=subprocess.DEVNULL,
+            pass_fds=descriptors,
+            start_new_session=True,
+        )
+        theirs.close()
+        os.close(lifeline)
+        self._incoming, self._outgoing = bytearray(), bytearray()
+        self._exited = False
+        self._socket.setblocking(False)
+        self._loop.add_reader(self._socket, self._read)
+        threading.Thread(target=self._wait, daemon=True).start()
+
+    def send(self, message: Document) -> None:
+        """Send a message without blocking."""
+        was_blocked = bool(self._outgoing)
+        self._outgoing += json.dumps(message).encode() + b"\n"
+        if not was_blocked and not self._write():
+            self._loop.add_writer(self._socket, lambda: self._write() and self._loop.remove_writer(self._socket))
+
+    def interrupt(self) -> None:
+        """Raise `Stopped` in the job of a child that runs one job at a time."""
+        self._popen.send_signal(signal.SIGUSR1)
+
+    def retire(self) -> None:
+        """Let an idle child exit normally."""
+        with contextlib.suppress(OSError):
+            self._socket.shutdown(socket.SHUT_WR)
+
+    def kill(self) -> None:
+        """Kill the child's process group."""
+        if not self._exited:
+            with contextlib.suppress(ProcessLookupError, PermissionError):
+                os.killpg(self._popen.pid, signal.SIGKILL)
+
+    def _write(self) -> bool:
+        try:
+            del self._outgoing[: self._socket.send(self._outgoing)]
+        except BlockingIOError:
+            pass
+        except OSError:  # The child has exited.
+            self._outgoing.clear()
+        return not self._outgoing
+
+    def _read(self) -> bool:
+        try:
+            data = self._socket.recv(1 << 17)
+        except BlockingIOError:
+            return False
+        except OSError:
+            data = b""
+        if not data:
+            self._loop.remove_reader(self._socket)
+        self._incoming += data
+        if b"\n" in data:
+            *lines, self._incoming = self._incoming.split(b"\n")
+            for line in filter(None, lines):
+                try:
+                    message = json.loads(line)
+                except ValueError:  # A job was stopped while it sent its progress.
+                    continue
+                self._on_message(self, message)
+        return bool(data)
+
+    def _wait(self) -> None:
+        code = self._popen.wait()
+        with contextlib.suppress(RuntimeError):  # The loop is closed.
+            self._loop.call_soon_threadsafe(self._finish, code)
+
+    def _finish(self, code: int) -> None:
+        self.kill()
+        self._exited = True
+        while self._read():
+            pass
+        self._loop.remove_reader(self._socket)
+        self._loop.remove_writer(self._socket)
+        self._socket.close()
+        os.close(self._lifeline)
+        self._on_exit(self, code)
+
+    @property
+    def alive(self) -> bool:
+        """Whether the child can still receive a job."""
+        return self._popen.returncode is None

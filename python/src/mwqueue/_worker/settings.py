@@ -1,0 +1,32 @@
+"""The worker's settings."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+
+@dataclass(frozen=True)
+class Settings:
+    """The values of the command line."""
+
+    modules: list[str]
+    name: str
+    concurrency: int
+    pool: str = "process"
+    queues: list[str] = field(default_factory=list)
+    labels: dict[str, str] = field(default_factory=dict)
+    offers: dict[str, int] = field(default_factory=dict)
+    allow_pickle: bool = False
+    django: bool = False
+    max_tasks_per_child: int = 0
+    grace: float = 5
+    drain_timeout: float | None = None
+    lease: float = 40
+    log_level: str = "INFO"
+
+
+LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
+
+
+class WorkerError(Exception):
+    """The worker cannot start or continue."""

@@ -1,0 +1,31 @@
+import uuid
+
+import pytest
+
+
+def pytest_addoption(parser):
+    parser.addoption("--calls", type=int, default=1000, help="the number of calls in the chaos test")
+
+
+@pytest.fixture(scope="session")
+def shared_worker(mw_dev):
+    with mw_dev.worker("tasks", "--queue=default", "--allow-pickle", "--grace=1", "--concurrency=3") as worker:
+        yield worker
+
+
+@pytest.fixture
+def cluster(mw_client, shared_worker):
+    """The default client, with a worker for the default queue."""
+    return mw_client
+
+
+@pytest.fixture(params=["cluster", "mw_inline"])
+def anywhere(request):
+    """Run the test on a cluster and in the inline mode, which must behave alike."""
+    return request.getfixturevalue(request.param)
+
+
+@pytest.fixture
+def queue():
+    """The name of a queue that no worker serves yet."""
+    return "q" + uuid.uuid4().hex[:8]

@@ -1,0 +1,44 @@
+import time
+from pathlib import Path
+
+from django.dispatch import receiver
+from django.tasks import task
+from django.tasks.signals import task_finished, task_started
+
+
+@receiver([task_started, task_finished])
+def print_signal(sender, task_result, **kwargs):
+    print(sender.__name__, task_result.status, len(task_result.errors))
+
+
+@task
+def pair(a, b=None):
+    return a, b
+
+
+@task
+async def double(n):
+    return 2 * n
+
+
+@task
+def fail(kind):
+    raise {"value": ValueError, "exit": SystemExit}[kind]("no")
+
+
+@task
+def complex_result():
+    return object()
+
+
+@task(takes_context=True, backend="retrying")
+def second_attempt(context):
+    if context.attempt == 1:
+        raise OSError("first attempt")
+    return [context.task_result.id, context.attempt]
+
+
+@task
+def wait_for(path):
+    while not Path(path).exists():
+        time.sleep(0.01)

@@ -1,0 +1,177 @@
+"""The tasks that the tests' workers run."""
+
+from __future__ import annotations
+
+import asyncio
+import ctypes
+import os
+import signal
+import subprocess
+import sys
+import time
+from dataclasses import dataclass
+from datetime import date
+from pathlib import Path
+
+import mwqueue as mw
+
+
+@dataclass
+class Point:
+    x: int
+    day: date
+
+
+class Rejected(Exception):
+    pass
+
+
+@mw.middleware
+def translate_errors(job):
+    try:
+        yield
+    except FloatingPointError as error:
+        raise mw.Permanent(f"translated in {job.handler}") from error
+    except BufferError:
+        pass
+
+
+@mw.task
+def add(a: int, b: int = 1) -> int:
+    return a + b
+
+
+@mw.task
+async def add_async(a: int, b: int = 1) -> int:
+    await asyncio.sleep(0)
+    return a + b
+
+
+@mw.task
+def echo(value):
+    return value
+
+
+@mw.task
+def count_up(n: int) -> list[int]:
+    return list(range(n))
+
+
+@mw.task
+def total(values: list[int]) -> int:
+    return sum(values)
+
+
+@mw.task
+def shift(point: Point, /, *steps: int, **named: date) -> list[Point]:
+    return [Point(point.x + step, named.get("day", point.day)) for step in steps]
+
+
+@mw.task
+def invert(n: int) -> float:
+    return 1 / n
+
+
+@mw.task(retries=2, backoff="1ms", retry_on=(Rejected, FloatingPointError, mw.Permanent))
+def fail(kind: str) -> None:
+    print("attempt", mw.current_job().attempt)
+    kinds = {"custom": Rejected, "permanent": mw.Permanent, "other": KeyError, "exit": SystemExit}
+    raise (kinds | {"translated": FloatingPointError, "suppressed": BufferError})[kind]("first line\nsecond: line")
+
+
+@mw.task(retries=1, backoff="1h")
+def recover() -> int:
+    attempt = mw.current_job().attempt
+    if attempt < 3:
+        raise mw.Snooze(0.001)
+    if attempt == 3:
+        raise mw.Retry("again", after=0.001)
+    return attempt
+
+
+@mw.task
+def unencodable() -> object:
+    return object()
+
+
+@mw.task
+def pid() -> int:
+    return os.getpid()
+
+
+@mw.task
+def text(size: int) -> str:
+    return "x" * size
+
+
+@mw.task
+def reveal() -> list[str]:
+    job = mw.current_job()
+    print("the secret is", job.secrets["PASSWORD"])
+    return [job.secrets["PASSWORD"][::-1], job.env["COLOR"]]
+
+
+@mw.task
+def crash(how: str) -> None:
+    if how == "exit":
+        os._exit(3)
+    os.kill(os.getpid(), signal.SIGKILL)
+
+
+def announce(directory: Path, process: int | None = None) -> None:
+    mw.progress(0.5, "started")
+    (directory / "pid.new").write_text(str(process or os.getpid()))
+    (directory / "pid.new").rename(directory / "pid")
+
+
+@mw.task
+def block(directory: Path, how: str = "poll") -> int:
+    """Create the file "pid", and run until the file "go" exists or the task is stopped."""
+    try:
+        if how == "subprocess":
+            program = subprocess.Popen([sys.executable, "-c", "import signal; signal.pause()"])
+            announce(directory, program.pid)
+            program.wait()
+        if how == "native":
+            signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+            announce(directory)
+            while True:
+                ctypes.CDLL(None).sleep(1000)
+        announce(directory)
+        while not (directory / "go").exists():
+            time.sleep(0.01)
+        return mw.current_job().attempt
+    finally:
+        (directory / "cleaned").touch()
+
+
+@mw.task
+async def block_async(directory: Path) -> None:
+    try:
+        announce(directory)
+        await asyncio.Event().wait()
+    finally:
+        (directory / "cleaned").touch()
+
+
+arrivals = []
+
+
+@mw.task
+async def meet(parties: int) -> int:
+    """Return when that many calls are running on the same event loop."""
+    arrivals.append(asyncio.get_running_loop())
+    while len(arrivals) < parties:
+        await asyncio.sleep(0.01)
+    return len(set(arrivals))
+
+
+@mw.task
+def slow_square(n: int) -> int:
+    time.sleep(0.002)
+    return n * n
+
+
+@mw.task
+def delegate(queue: str) -> int:
+    return add.options(queue=queue).submit(1).result()

@@ -1,0 +1,132 @@
+"""The rules of Django's "Tasks framework" documentation and of its built-in backends."""
+
+import asyncio
+import os
+from datetime import datetime, timedelta
+
+import django
+import pytest
+from django.core.exceptions import ImproperlyConfigured
+from django.tasks import TaskResultStatus, default_task_backend, task
+from django.tasks.exceptions import InvalidTask, TaskResultDoesNotExist, TaskResultMismatch
+from django.tasks.signals import task_enqueued
+from django.utils import timezone
+from support import eventually
+
+from mwqueue.django import Backend
+
+
+@pytest.fixture(scope="module")
+def django_worker(mw_dev):
+    os.environ["DJANGO_SETTINGS_MODULE"] = "site_app.settings"
+    django.setup()
+    with mw_dev.worker("--django", "-c1", "--queue=default,mail"):
+        yield
+
+
+@pytest.fixture
+def app(django_worker, mw_client):
+    from site_app import tasks
+
+    return tasks
+
+
+def finish(result):
+    default_task_backend.client.attach(result.id).exception()
+    result.refresh()
+    return result
+
+
+def test_life_cycle(app, mw_client):
+    enqueued = []
+    task_enqueued.connect(receiver := lambda sender, task_result, **_: enqueued.append((sender, task_result)))
+    result = app.pair.enqueue((1, 2), b={"c": b"d"})
+    task_enqueued.disconnect(receiver)
+    assert enqueued == [(Backend, result)]
+    assert (result.status, result.attempts, result.started_at, result.finished_at) == ("READY", 0, None, None)
+    assert (result.args, result.kwargs, result.backend) == ([[1, 2]], {"b": {"c": "d"}}, "default")
+    assert isinstance(result.id, str) and len(result.id) < 64
+    with pytest.raises(ValueError, match="not finished"):
+        _ = result.return_value
+    finish(result)
+    assert (result.status, result.return_value) == (TaskResultStatus.SUCCESSFUL, [[1, 2], {"c": "d"}])
+    assert (result.attempts, result.errors) == (1, [])
+    assert result.enqueued_at <= result.started_at == result.last_attempted_at
+    assert result.enqueued_at <= result.finished_at
+    assert app.pair.get_result(result.id) == result
+    assert mw_client.attach(result.id).logs() == "Backend RUNNING 0\nBackend SUCCESSFUL 0\n"
+
+
+def test_running(app, tmp_path):
+    result = app.wait_for.enqueue(str(tmp_path / "go"))
+    eventually(lambda: result.refresh() or result.status == TaskResultStatus.RUNNING)
+    assert result.attempts == 1 and result.started_at and not result.is_finished
+    (tmp_path / "go").touch()
+    assert finish(result).return_value is None
+
+
+@pytest.mark.parametrize(("kind", "error"), [("value", ValueError), ("exit", SystemExit)])
+def test_failure(app, mw_client, kind, error):
+    result = finish(app.fail.enqueue(kind))
+    assert (result.status, [each.exception_class for each in result.errors]) == ("FAILED", [error])
+    assert result.errors[0].traceback.endswith(f"{error.__name__}: no\n")
+    with pytest.raises(ValueError, match="Task failed"):
+        _ = result.return_value
+    assert mw_client.attach(result.id).logs().endswith("Backend FAILED 1\n")
+
+
+def test_values_must_be_json(app):
+    with pytest.raises(TypeError, match="Unsupported type"):
+        app.pair.enqueue(datetime.now())
+    assert finish(app.complex_result.enqueue()).errors[0].exception_class is TypeError
+
+
+def test_context_and_retries(app):
+    result = finish(app.second_attempt.enqueue())
+    assert (result.return_value, result.attempts, result.backend) == ([result.id, 2], 2, "retrying")
+    assert [error.exception_class for error in result.errors] == [OSError]
+
+
+def test_async(app):
+    async def main():
+        result = await app.double.aenqueue(4)
+        await default_task_backend.client.attach(result.id)
+        await result.arefresh()
+        assert result.return_value == (await app.double.aget_result(result.id)).return_value == 8
+
+    asyncio.run(main())
+
+
+def test_priority_and_run_after(app, mw_client):
+    soon = timezone.now() + timedelta(seconds=0.3)
+    deferred = app.pair.using(run_after=soon, queue_name="mail", priority=-5)
+    result = finish(deferred.enqueue(1))
+    assert result.started_at >= soon - timedelta(milliseconds=1)
+    assert default_task_backend.get_result(result.id).task == deferred
+    spec = mw_client.attach(result.id).status().details["spec"]
+    assert (spec["queue"], spec["priority"]) == ("mail", -5)
+
+
+def test_cancelled_task_has_failed(app, mw_client):
+    result = app.pair.using(queue_name="unserved").enqueue(1)
+    mw_client.attach(result.id).cancel()
+    assert finish(result).status == "FAILED" and result.errors[0].exception_class.__name__ == "TaskCancelled"
+
+
+def test_missing_results(app, mw_client):
+    for result_id in "999999999", "nonsense", "", mw_client.command("true").id:
+        with pytest.raises(TaskResultDoesNotExist):
+            default_task_backend.get_result(result_id)
+    with pytest.raises(TaskResultMismatch):
+        app.double.get_result(app.pair.enqueue(1).id)
+
+
+def test_validation(app):
+    for changes in {"priority": 101}, {"queue_name": "unknown"}, {"run_after": datetime.now()}:
+        with pytest.raises(InvalidTask):
+            app.pair.using(**changes)
+    with pytest.raises(InvalidTask):
+        task(lambda: None)
+    with pytest.raises(ImproperlyConfigured, match="did you mean 'retries'"):
+        Backend("default", {"OPTIONS": {"retrys": 1}})
+    assert list(default_task_backend.check()) == []
