@@ -762,3 +762,32 @@ func ExampleWebhook() {
 	fmt.Println(strings.Contains(err.Error(), "mw webhook allow hooks.example.com"))
 	// Output: true
 }
+
+// Each element of the second step waits only for its counterpart in the first step.
+func ExampleAfterEach() {
+	list, double, add := mw.Define[int, []int]("range"), mw.Define[int, int]("double"), mw.Define[int, mw.None]("add")
+	var sums [3]int
+	mux := mw.NewMux()
+	list.Handle(mux, func(context.Context, int) ([]int, error) { return []int{10, 20, 30}, nil })
+	double.Handle(mux, func(_ context.Context, n int) (int, error) { return 2 * n, nil })
+	add.Do(mux, func(ctx context.Context, i int) error {
+		counterpart, err := double.StepResults(ctx, "double")
+		for _, n := range counterpart {
+			sums[i] += n + i
+		}
+		return err
+	})
+	defer serve(mux)()
+
+	w := mw.NewWorkflow("pairs")
+	list.Step(w, "list", 0)
+	double.StepEachFrom(w, "double", "list")
+	add.StepEach(w, "add", []int{0, 1, 2}, mw.AfterEach("double"))
+	run, err := w.Submit(ctx, client)
+	if err != nil {
+		log.Fatal(err)
+	}
+	err = run.Wait(ctx)
+	fmt.Println(sums, err)
+	// Output: [20 41 62] <nil>
+}

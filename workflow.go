@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/internal/workflow"
+	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -40,19 +41,26 @@ func NewWorkflow(name string) *Workflow { return &Workflow{name: name} }
 
 // After makes a step wait until the named steps have succeeded. If one of them does not succeed, the
 // step is skipped. After is valid only for a step of a [Workflow].
-func After(steps ...string) Option { return dependOn("After", task.IfDone, steps) }
+func After(steps ...string) Option { return dependOn("After", task.IfDone, "", steps) }
 
 // AfterFailed makes a step run only if the named steps have failed. It is valid only for a step of a
 // [Workflow].
-func AfterFailed(steps ...string) Option { return dependOn("AfterFailed", task.IfFailed, steps) }
+func AfterFailed(steps ...string) Option { return dependOn("AfterFailed", task.IfFailed, "", steps) }
 
-func dependOn(option string, ends task.Ending, steps []string) Option {
+// AfterEach makes each element of an array step wait only for the element with the same number in another
+// array step. If that element does not succeed, only its counterpart is skipped. [Kind.StepResults] then
+// returns only the counterpart's result.
+func AfterEach(step string) Option {
+	return dependOn("AfterEach", task.IfDone, task.EachElement, []string{step})
+}
+
+func dependOn(option string, ends task.Ending, each task.Each, steps []string) Option {
 	return Option{func(s *settings) error {
 		if s.step == nil {
 			return fmt.Errorf("%s is valid only for a step of a workflow", option)
 		}
 		for _, name := range steps {
-			s.step.after = append(s.step.after, stepDependency{name: name, ends: ends})
+			s.step.after = append(s.step.after, stepDependency{name, ends, each})
 		}
 		return nil
 	}}
@@ -66,12 +74,14 @@ func (k *Kind[A, R]) Step(w *Workflow, name string, args A, options ...Option) {
 	k.addStep(w, name, step, spec, err)
 }
 
-// StepEach adds a step that runs as an [Array], with one element for each entry of args. Later steps
-// read its results with [Kind.StepResults].
+// StepEach adds a step that runs as an [Array], with one element for each entry of args, numbered
+// from 1. Later steps read its results with [Kind.StepResults].
 func (k *Kind[A, R]) StepEach(w *Workflow, name string, args []A, options ...Option) {
 	var step workflowStep
 	spec, blocks, err := k.arraySpec(args, options, settings{step: &step})
-	step.Values = blocks
+	if step.Values = blocks; err == nil {
+		spec.Array.First = workflow.FirstElement
+	}
 	k.addStep(w, name, step, spec, err)
 }
 
@@ -133,7 +143,10 @@ func (w *Workflow) Submit(ctx context.Context, c *Client, options ...Option) (*W
 	}
 	// The handle is the only way to reach the steps, so this rules out the fallback for older masters.
 	spec.Requires = append(spec.Requires, task.WordWorkflow)
-	h, _, err := c.tasks.SubmitWorkflow(ctx, spec)
+	h, err := submitterFor[*submit.Handle](ctx, c).Submit(ctx, spec, submit.Elements{}, func(s task.Spec) (*submit.Handle, error) {
+		h, _, err := c.tasks.SubmitWorkflow(ctx, s)
+		return h, err
+	})
 	if err != nil {
 		return nil, fmt.Errorf("mw: submit %s: %w", w.name, err)
 	}

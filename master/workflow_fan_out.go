@@ -3,8 +3,11 @@ package master
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/internal/dependency"
 	"github.com/mwqueue/mw/internal/retries/lookup"
 	"github.com/mwqueue/mw/internal/workflow"
 	"github.com/mwqueue/mw/master/board"
@@ -12,8 +15,8 @@ import (
 )
 
 // fanOut turns a task into an array, with one element for each item in the result of its
-// [task.EachItem] dependency. One transaction rewrites the spec and stores the values. Without items,
-// the task is done.
+// [task.EachItem] dependency. It stores the values, and then rewrites the spec. Without items, the task
+// is done.
 func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, version int32) (board.JobResult, error) {
 	source := spec.Source(task.EachItem)
 	o, err := j.retries.Outcome(ctx, j.s, source, lookup.Everything)
@@ -30,10 +33,21 @@ func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, versi
 	switch {
 	case o.IsArray || len(f.Last.Steps) > 0:
 		return fail("it is an array or a workflow, but the items must come from a single task")
-	case f.Status != task.StatusDone || f.Last.Outcome == "" || f.Last.ResultBytes > 0:
+	case f.Status != task.StatusDone || f.Last.Outcome == "" || f.Last.ResultBytes > 0 && f.Last.Artifacts.Result == "":
 		return fail("the result is no longer stored; run that task again")
+	case f.Last.ResultBytes > maxFanOutBytes:
+		return fail(fmt.Sprintf("it has %d bytes, but at most %d MiB are allowed; list file names instead of their contents", f.Last.ResultBytes, maxFanOutBytes>>20))
 	}
-	items, err := workflow.Items(f.Last.Result)
+	result, err := j.loadResult(ctx, f.Last)
+	if dependency.IsPermanent(err) {
+		return fail(err)
+	} else if err != nil {
+		return board.JobResult{}, err
+	}
+	items, err := workflow.Items(result)
+	if err == nil {
+		err = workflow.CheckItems(spec, items)
+	}
 	if err != nil {
 		return fail(err)
 	}
@@ -51,12 +65,35 @@ func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, versi
 		return board.JobResult{}, err
 	}
 	spec = key.SealFanOut(spec, workflow.WithArray(spec, &shape), values)
-	ops := []coordinator.Op{coordinator.SetOp(task.Path(id), spec.Encode(), version)}
-	for _, z := range workflow.ElementZnodes(id, shape.Count, values, nil) {
-		ops = append(ops, createOp(z.Path, z.Data))
-	}
-	if err = j.term.Write(ctx, ops...); isDefinite(err) {
+	if err = j.storeArray(ctx, id, spec, values, version); isDefinite(err) {
 		return fail(err)
 	}
 	return board.JobResult{}, err
+}
+
+// maxFanOutBytes is the size of the largest result that a task can fan out over.
+const maxFanOutBytes = 16 << 20
+
+// loadResult returns an attempt's result, which may be in the blob store.
+func (j jobRunner) loadResult(ctx context.Context, a task.Attempt) ([]byte, error) {
+	blobs := blobstore.NewClient(func(context.Context) (*coordinator.Session, error) { return j.s, nil }, j.servers)
+	defer blobs.Close()
+	a, err := blobstore.LoadResult(ctx, blobs.Store(blobstore.ClientPatience), a)
+	return a.Result, err
+}
+
+// storeArray writes a fan-out's values, which may not fit into one transaction, and then its new spec. Each
+// write requires the old spec, so no value changes once the task is an array.
+func (j jobRunner) storeArray(ctx context.Context, id task.ID, spec task.Spec, values [][]byte, version int32) error {
+	unchanged := coordinator.CheckOp(task.Path(id), version)
+	for _, z := range workflow.ElementZnodes(id, spec.Array.Count, values, nil) {
+		err := j.term.Write(ctx, unchanged, createOp(z.Path, z.Data))
+		if errors.Is(err, coordinator.ErrNodeExists) { // An earlier job was interrupted.
+			err = j.term.Write(ctx, unchanged, coordinator.SetOp(z.Path, z.Data, coordinator.AnyVersion))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return j.term.Write(ctx, coordinator.SetOp(task.Path(id), spec.Encode(), version))
 }

@@ -22,6 +22,7 @@ type jobRunner struct {
 	s       *coordinator.Session
 	term    *coordinator.Term
 	retries *lookup.Finder
+	servers []string // the addresses of ZooKeeper, through which the blob store may be routed
 }
 
 // incompleteRecheck is how often the master checks whether a client has abandoned a workflow.
@@ -30,7 +31,7 @@ const incompleteRecheck = time.Minute
 // startJobs runs each job in a goroutine that ends with ctx.
 func (l *leader) startJobs(ctx context.Context, jobs []board.Job) {
 	for _, job := range jobs {
-		runner, f := jobRunner{l.s, l.term, &l.writer.retries.finder}, &watcher{s: l.s, updates: l.updates}
+		runner, f := jobRunner{l.s, l.term, &l.writer.retries.finder, l.m.cfg.Coordinator.Servers}, &watcher{s: l.s, updates: l.updates}
 		l.wg.Go(func() {
 			result := runner.run(ctx, job)
 			f.send(ctx, func(b *board.Board) { b.JobEnded(job, result) })

@@ -96,3 +96,40 @@ func TestCounterpartsMatchByNumber(t *testing.T) {
 		}
 	}
 }
+
+func TestItemsAreLimited(t *testing.T) {
+	if _, err := withinLimit(make([]json.RawMessage, maxItems+1)); err == nil {
+		t.Errorf("more than %d items were accepted", maxItems)
+	}
+}
+
+func TestCheckItems(t *testing.T) {
+	for _, c := range []struct{ command, result, want string }{
+		{"echo {v} {w/}", `[{"v":1,"w":2,"x":3}]`, ""},
+		{"echo ${HOME} {}", `[{"v":1}, "a", [1, 2]]`, ""},
+		{"awk '{print}' {}", "a.txt", ""},
+		{"echo {v}", `[{"v":1},{"w":2}]`, "uses {v}, but item 2 has no such field"},
+		{"echo {} {v.}", `[{"w":2}]`, "uses {v}, but item 1 has no such field"},
+		{"echo {v}", `{"v":1}`, "item 1 is not a JSON object"},
+		{"echo {value}", `["a"]`, "item 1 is not a JSON object"},
+		{"echo {}", `["a", []]`, "item 2 is empty"},
+		{"echo {}", `[{}]`, "item 1 is empty"},
+	} {
+		items, _ := Items([]byte(c.result))
+		for _, spec := range []task.Spec{{Shell: c.command}, {Argv: strings.Fields(c.command)}} {
+			if err := CheckItems(spec, items); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+				t.Errorf("%s with %s: got %v, want %q", c.command, c.result, err, c.want)
+			}
+		}
+	}
+}
+
+func TestGraphEscapesNames(t *testing.T) {
+	g := Graph{Nodes: []Node{{Name: "a\"]-->x<b>&lt;#1;\\N`é\n", State: "done"}}}
+	if want := `n0["a#34;#93;--#62;x#60;b#62;#38;lt#59;#35;1#59;#92;N#96;é#10;<br/>done"]`; !strings.Contains(g.Mermaid(), want) {
+		t.Errorf("Mermaid lacks %s:\n%s", want, g.Mermaid())
+	}
+	if want := `n0 [label="a\"]-->x<b>&amp;lt;#1;\\N` + "`" + `é \ndone"`; !strings.Contains(g.DOT(), want) {
+		t.Errorf("DOT lacks %s:\n%s", want, g.DOT())
+	}
+}

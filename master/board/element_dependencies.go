@@ -36,3 +36,11 @@ func (b *Board) UnblockElements(u Unit, reading uint32, r array.Range, isMet boo
 		a.dirty = true
 	}
 }
+
+// elementSource returns the array on whose elements an unfinished array depends.
+func (d *dependencies) elementSource(u Unit) (source Unit, ok bool) {
+	if s := d.successors[pinsOf(u)]; s != nil {
+		return s.after[0], true
+	}
+	return Unit{}, false
+}

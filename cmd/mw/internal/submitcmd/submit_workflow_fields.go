@@ -95,6 +95,23 @@ func withFlags(c *cli.Context, values []taskfile.Value) (with *cli.Context, err 
 	return with, nil
 }
 
+// A flagCache lets the steps that have the same fields share one context. Building a context takes
+// far more time and memory than the rest of a step.
+type flagCache map[string]*cli.Context
+
+// parse is like [withFlags].
+func (cache flagCache) parse(c *cli.Context, values []taskfile.Value) (with *cli.Context, err error) {
+	var key []byte
+	for _, v := range values {
+		key = fmt.Appendf(key, "%s%q", v.Field, v.Texts)
+	}
+	if with = cache[string(key)]; with == nil {
+		with, err = withFlags(c, values)
+		cache[string(key)] = with
+	}
+	return with, err
+}
+
 // flagValues converts the flags that are set in c to workflow file fields.
 func flagValues(c *cli.Context, format taskfile.Format) (values []taskfile.Value) {
 	for _, f := range format.Fields {

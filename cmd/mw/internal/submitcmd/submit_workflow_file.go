@@ -144,7 +144,7 @@ type fileTask struct {
 }
 
 // parseTask parses a task from a workflow file by treating its fields as flags of "mw submit".
-func parseTask(c *cli.Context, t taskfile.Task) (fileTask, error) {
+func parseTask(c *cli.Context, t taskfile.Task, cache flagCache) (fileTask, error) {
 	ft := fileTask{Task: t}
 	var stdin task.Stdin
 	var given []taskfile.Value
@@ -159,7 +159,7 @@ func parseTask(c *cli.Context, t taskfile.Task) (fileTask, error) {
 		given = append(given, v)
 	}
 	var err error
-	if ft.flags, err = withFlags(c, given); err != nil {
+	if ft.flags, err = cache.parse(c, given); err != nil {
 		return ft, err
 	}
 	words := append([]string{"--"}, t.Argv...)

@@ -70,9 +70,9 @@ func readWorkflow(c *cli.Context) (*workflowFile, error) {
 		return nil, err
 	}
 	c.Context = context.WithValue(c.Context, paramsKey{}, params)
-	plan := make([]task.Step, len(w.file.Tasks))
+	plan, cache := make([]task.Step, len(w.file.Tasks)), make(flagCache)
 	for i, t := range w.file.Tasks {
-		parsed, err := parseTask(c, t)
+		parsed, err := parseTask(c, t, cache)
 		if err != nil {
 			return nil, fileError(c, w.name, t, err)
 		}

@@ -52,7 +52,7 @@ Examples:
 			if err := cmdline.CheckOutput(c); err != nil {
 				return err
 			}
-			if c.NArg() == 1 && array.IsSelection(c.Args().First()) {
+			if c.NArg() == 1 && array.IsSelection(c.Args().First()) && !namesStep(c.Args().First()) {
 				return forElements(c, func(e elementSelection) error { return e.files(c) })
 			}
 			ids, client, err := openTasks(c, 1)
@@ -63,6 +63,12 @@ Examples:
 			t, err := client.Describe(c.Context, ids[0], ops.Lookups{})
 			if err != nil {
 				return err
+			}
+			if t.Spec.Workflow != nil {
+				return &cmdline.Failure{
+					Err: fmt.Errorf("%s is a workflow, and only its steps have files", t.ID), Code: cmdline.ExitUsage,
+					Hint: fmt.Sprintf(`use "mw files %s/STEP"; "mw status %[1]s" lists the steps`, t.ID.Short()),
+				}
 			}
 			if t.Spec.Array != nil {
 				s, err := client.Select(c.Context, t.ID)
@@ -170,3 +176,9 @@ func fileListing(files []submit.File) cmdline.Listing[submit.File] {
 
 // modeLikeLs formats a file mode as ls does, with a lowercase l for symbolic links.
 func modeLikeLs(m fs.FileMode) string { return strings.Replace(m.String(), "L", "l", 1) }
+
+// namesStep reports whether an argument has the form ID/STEP.
+func namesStep(arg string) bool {
+	_, _, isStep := cutStep(arg)
+	return isStep
+}

@@ -92,6 +92,8 @@ func printSteps(w io.Writer, workflow ops.Task, steps []ops.Step) error {
 func stepDetails(s ops.Step) string {
 	var parts []string
 	switch t := s.Task; {
+	case t.Last.SkippedFor != "" && t.Elements != nil:
+		parts = append(parts, view.ElementsText(t)+" because of "+t.Last.SkippedFor.Short())
 	case t.Last.SkippedFor != "":
 		parts = append(parts, "because of "+t.Last.SkippedFor.Short())
 	case view.ElementsText(t) != "":
