@@ -30,7 +30,8 @@ func (k *Kind[A, R]) SubmitArray(ctx context.Context, c *Client, args []A, optio
 	if err != nil {
 		return nil, err
 	}
-	submitted, err := c.tasks.SubmitArray(ctx, spec, submit.Elements{Values: blocks})
+	e := submit.Elements{Values: blocks}
+	submitted, err := submitterFor[*submit.Array](ctx, c).Submit(ctx, spec, e, func(s task.Spec) (*submit.Array, error) { return c.tasks.SubmitArray(ctx, s, e) })
 	if err != nil {
 		return nil, fmt.Errorf("mw: submit %s: %w", k.name, err)
 	}

@@ -78,17 +78,15 @@ func (k *Kind[A, R]) Do(mux *Mux, do func(ctx context.Context, args A) error) {
 // Submit enqueues a task and returns when it is stored durably. Submit retries until ctx is done,
 // and its retries never create a duplicate. The error wraps [ErrUnknown] if ctx ended while the
 // outcome was still unknown.
+//
+// If ctx belongs to a handler and the task has no [Key], a later attempt of that handler gets the same task
+// instead of a duplicate, unless the task has failed.
 func (k *Kind[A, R]) Submit(ctx context.Context, c *Client, args A, options ...Option) (*Task[A, R], error) {
 	spec, err := k.specOf(args, options, settings{})
 	if err != nil {
 		return nil, err
 	}
-	h, err := c.tasks.Submit(ctx, spec)
-	if err == nil && h.Joined() {
-		handles := []*submit.Handle{h}
-		err = c.tasks.FollowRetries(ctx, handles)
-		h = handles[0]
-	}
+	h, err := submitterFor[*submit.Handle](ctx, c).Submit(ctx, spec, submit.Elements{}, func(s task.Spec) (*submit.Handle, error) { return c.submitOne(ctx, s) })
 	if err != nil {
 		return nil, fmt.Errorf("mw: submit %s: %w", k.name, err)
 	}
@@ -112,10 +110,9 @@ func (k *Kind[A, R]) SubmitMany(ctx context.Context, c *Client, args []A, option
 			specs[i].Key += "/" + strconv.Itoa(i)
 		}
 	}
-	handles, err := c.tasks.SubmitMany(ctx, specs)
-	if err == nil {
-		err = c.tasks.FollowRetries(ctx, handles)
-	}
+	handles, err := submitterFor[*submit.Handle](ctx, c).SubmitMany(ctx, specs,
+		func(all []task.Spec) ([]*submit.Handle, error) { return c.submitAll(ctx, all) },
+		func(s task.Spec) (*submit.Handle, error) { return c.submitOne(ctx, s) })
 	tasks := make([]*Task[A, R], len(args))
 	for i, h := range handles {
 		if h != nil {

@@ -123,7 +123,7 @@ func (o *Outlook) needsTasksOf(w Worker) bool {
 	if o.isQueueFull() || o.Task.isSuspect() && len(w.Assigned) == 1 {
 		return true
 	}
-	isFull := len(w.Assigned) >= w.Slots
+	isFull := len(w.Assigned) >= w.Slots+w.Lent
 	return w.acceptsTasks() && o.canRun(w) && (!isFull || len(o.demand().Needs) > 0)
 }
 

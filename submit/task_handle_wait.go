@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/parent"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -60,12 +61,15 @@ const justCreated = 10 * time.Millisecond
 // survives lost sessions and failovers. The error wraps [ErrNoTask] if the task does not exist or
 // was deleted before its result could be read. It also wraps [ErrGone] if the service has lost its
 // data, or was restored from a backup that lacks the task.
+//
+// If ctx belongs to a running handler, the handler lends its slot while it waits.
 func (h *Handle) Wait(ctx context.Context) (Result, error) {
 	if time.Since(h.created) > justCreated {
 		if r, err := h.Result(ctx); !errors.Is(err, ErrNotEnded) {
 			return r, err
 		}
 	}
+	defer parent.Lend(ctx)()
 	for {
 		var e *completion
 		if h.c.watchSlots.take(ctx) {

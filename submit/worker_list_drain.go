@@ -238,7 +238,7 @@ func readRunningUnits(ctx context.Context, s *coordinator.Session) (map[task.ID]
 			reg := task.ParseRegistration(data)
 			mu.Lock()
 			defer mu.Unlock()
-			slots[instance] = reg.Slots - reg.Stopping
+			slots[instance] = reg.Slots + reg.Lent - reg.Stopping
 			if at := output.PlaceOf(reg); reg.Reports && at.Serves() || slices.Contains(reg.Knows, lease.Remote) {
 				endpoints[instance] = &at
 			}

@@ -59,5 +59,6 @@ func (s Spec) withoutAmbient() Spec {
 		s.PathPrefix, s.Env = "", maps.Clone(s.Env)
 		maps.DeleteFunc(s.Env, func(name, _ string) bool { _, is := shellsyntax.FunctionName(name); return is })
 	}
+	s.Parent, s.Depth = "", 0
 	return s.withoutSeals()
 }

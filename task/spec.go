@@ -52,8 +52,10 @@ type Spec struct {
 	// Webhook is a URL to which the master posts the task's final state.
 	Webhook string `json:"webhook,omitempty"`
 
-	// Parent names the task or array element that submitted this task, if the Key was derived from it.
-	Parent ID `json:"parent,omitempty"`
+	// Parent names the task or array element that submitted this task, if any. Depth is the number of the
+	// task's ancestors, at most [MaxDepth].
+	Parent ID  `json:"parent,omitempty"`
+	Depth  int `json:"depth,omitempty"`
 
 	// Seal proves that Owner submitted the task. A master sets it for a task that arrives with a
 	// token. Changing a field that affects the task's execution invalidates the seal.
@@ -205,6 +207,9 @@ type Spec struct {
 	Requires []string `json:"requires,omitempty"`
 }
 
+// MaxDepth is the maximum [Spec].Depth.
+const MaxDepth = 16
+
 // MaxGrace is the maximum [Spec].Grace. The limit exists because a stopping worker waits for the
 // grace periods of its tasks.
 const MaxGrace = time.Hour
@@ -298,7 +303,7 @@ func (s Spec) Encode() []byte {
 func (s *Spec) isSimple() bool {
 	return s.Workflow == nil && s.StepOf == "" && s.Step == "" && s.ScheduledAt.IsZero() &&
 		s.EncryptedEnv == "" && s.Constraint == "" && !s.Exclusive && s.Signal == nil &&
-		s.Edited == nil && s.Debounce == nil && s.Labels == nil && s.Webhook == "" && s.Parent == "" &&
+		s.Edited == nil && s.Debounce == nil && s.Labels == nil && s.Webhook == "" && s.Parent == "" && s.Depth == 0 &&
 		s.Inputs == nil && s.Interpreter == "" && s.Image == "" && s.PathPrefix == "" && s.Secrets == nil &&
 		!s.Unique && s.KeyFor == 0 && s.Env == nil && s.Dir == "" && s.Stdin == nil && s.Timeout == 0 && s.Priority == 0 &&
 		s.Queue == "" && s.On == nil && s.Needs == nil && s.After == nil && !s.Held && s.HeldWith == "" && s.Control == "" &&

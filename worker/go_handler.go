@@ -12,6 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/caller"
+	"github.com/mwqueue/mw/internal/parent"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
 	"github.com/mwqueue/mw/worker/progress"
@@ -152,7 +153,7 @@ func (w *Worker) runHandler(ctx context.Context, a *attempt, deadline time.Time)
 	if task.CheckOwner(a.spec.Owner) == nil { // the tasks that the handler submits get the same owner
 		ctx = caller.With(ctx, caller.Identity{Name: a.spec.Owner})
 	}
-	out, failure := callHandler(context.WithValue(ctx, progressKey{}, a.progress), h, t)
+	out, failure := callHandler(context.WithValue(parent.With(ctx, a.parent), progressKey{}, a.progress), h, t)
 
 	var stack []byte
 	if failure != nil {

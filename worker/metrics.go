@@ -106,7 +106,7 @@ func (t *stats) observeEnd(s task.Spec, r task.Attempt, status task.Status) {
 func (t *stats) observeSlots(s *slots) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.slots.busy, t.slots.free, t.slots.drained = s.busy, max(0, s.size-s.busy), 0
+	t.slots.busy, t.slots.free, t.slots.drained = s.busy-s.lending, max(0, s.size-s.busy+s.lending), 0
 	if s.draining || s.evicted {
 		t.slots.free, t.slots.drained = 0, t.slots.free
 	}

@@ -67,6 +67,7 @@ func (i *instance) registration(c liveState) []byte {
 		Host: host, PID: os.Getpid(), Version: i.w.cfg.Version, Role: i.w.cfg.Coordinator.Role.String(), Knows: task.Words(), Marks: true, Cancels: true, Stopping: c.stopping, Draining: c.draining, Reports: c.hasProgress,
 	}
 	r.Deadline, r.Ticket = i.w.lifetime.deadline.UTC(), i.w.cfg.Ticket
+	r.Lent = c.lent
 	r.Unhealthy, r.Fault, r.Failing = c.unhealthy, c.fault, c.failing
 	r.Handlers = slices.AppendSeq(slices.AppendSeq([]string{}, maps.Keys(i.w.cfg.Handlers)), maps.Keys(i.w.cfg.Programs))
 	slices.Sort(r.Handlers)
@@ -125,6 +126,7 @@ type liveState struct {
 	// stopping is the number of revoked attempts that have not exited yet. The master counts them
 	// toward the worker's load.
 	stopping    int
+	lent        int  // see [task.Registration].Lent
 	draining    bool // the worker accepts no new tasks
 	hasProgress bool // some attempt has reported progress
 	condition
@@ -174,7 +176,7 @@ func (n *stateUpdater) done(err error, now time.Time) {
 // updateRegistration writes the liveState in the background if a write is due. It returns the time
 // of the next write, or zero. It runs on the event loop.
 func (i *instance) updateRegistration(live context.Context, now time.Time) (at time.Time) {
-	write, at := i.updater.update(liveState{i.slots.stopping, i.slots.draining, i.hasProgress, i.w.healthTracker.condition()}, now)
+	write, at := i.updater.update(liveState{i.slots.stopping, i.lent, i.slots.draining, i.hasProgress, i.w.healthTracker.condition()}, now)
 	if !write {
 		return at
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/parent"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/gpu"
 	"github.com/mwqueue/mw/worker/output"
@@ -69,6 +70,7 @@ type attempt struct {
 	result  string   // path of the result file
 
 	progress       *progress.Attempt // set when the attempt starts
+	parent         *parent.Attempt   // set when the attempt starts
 	trace          *trace.Attempt    // nil if the task is not traced
 	progressSocket string            // path of the command's progress socket; empty if there is none
 
@@ -168,6 +170,9 @@ func (w *Worker) run(ctx context.Context, a *attempt) (task.Attempt, error) {
 	}
 	a.progress = w.progress.Begin(a.id(), a.number)
 	defer a.progress.End()
+	a.parent = parent.NewAttempt(parentHost{a, &w.loans})
+	defer a.parent.End()
+	a.progress.Connect = a.parent.Serve
 	if a.mask != nil {
 		a.progress.Filter = a.mask.Excerpt
 	}

@@ -75,6 +75,7 @@ type instance struct {
 	reports         chan batchResult // from the report writers to the loop; buffered for one result per writer
 	batchesInFlight int              // number of report batches in flight
 
+	lent        int  // the slots that waiting attempts have lent
 	hasProgress bool // some attempt has reported progress
 	updater     stateUpdater
 	updates     chan error // result of updateRegistration's write; buffered for one result
@@ -209,6 +210,7 @@ func (i *instance) loop(live, stop context.Context, drain <-chan struct{}) error
 		case <-evict:
 			i.evictTasks()
 		case <-i.w.healthTracker.changed:
+		case <-i.w.loans.changed:
 		case <-i.found.ready:
 		case <-i.w.ended.ready:
 		case r := <-i.reports:
@@ -257,6 +259,7 @@ func (i *instance) takeEnded() {
 // timer for the next pending action.
 func (i *instance) advance(live context.Context, timer *time.Timer) {
 	now := time.Now()
+	i.slots.lending, i.lent = i.w.loans.count()
 	if i.w.healthTracker.condition() != (condition{}) {
 		i.handBack(i.slots.unqueue(func(a *assignment) bool { return i.w.healthTracker.refuses(a.attempt) }))
 	}

@@ -31,6 +31,7 @@ const maxSlotWait = 250 * time.Millisecond
 type slots struct {
 	size     int
 	busy     int // occupied slots, including attempts of earlier instances
+	lending  int // attempts that are counted in busy, but have lent their slots
 	draining bool
 	evicted  bool        // the drain deadline has passed: the worker stays registered but starts nothing
 	isolated *assignment // the suspected poison task that is running in isolation, if any
@@ -190,10 +191,10 @@ func (s *slots) gone(a *assignment) (again *assignment) {
 // by an exiting command is skipped and does not block the queue.
 func (s *slots) start() (ready []*assignment) {
 	next := 0
-	for !s.draining && !s.evicted && s.busy < s.size && s.isolated == nil && next < len(s.queue) {
+	for !s.draining && !s.evicted && s.busy-s.lending < s.size && (s.isolated == nil || s.busy == s.lending) && next < len(s.queue) {
 		a := s.queue[next]
 		suspect := a.attempt.assigned.Suspect()
-		if suspect && s.busy > 0 {
+		if suspect && s.busy > s.lending {
 			break
 		}
 		gpus, ok := takeGPUs(s.gpus, a.attempt.spec.Needs)

@@ -32,6 +32,8 @@ import (
 
 // Worker runs tasks. Create it with [New], then call [Worker.Run] once.
 type Worker struct {
+	loans loanTable
+
 	cfg        Config
 	dir        *directory
 	launcher   *guard.Launcher
@@ -120,6 +122,8 @@ func New(cfg Config) (*Worker, error) {
 	warnAboutLimits()
 	cfg.warnIfKeyReadable(runAs) // logged last, because callers retry New while the directory or port is in use
 	w := &Worker{
+		loans: loanTable{changed: make(chan struct{}, 1)},
+
 		cfg: cfg, dir: dir, cgroups: cfg.openCgroups(), listener: listener, advertised: coordinator.Advertise(listener.Addr()),
 		launcher: guard.NewLauncher(cfg.Guard, cfg.Log), ended: newInbox[*attemptEnd](), gpus: gpus, traces: traces,
 		progress: progress.New(), containers: containers,

@@ -60,6 +60,7 @@ type WorkerLease struct {
 // A Heartbeat renews a lease.
 type Heartbeat struct {
 	Draining bool          `json:"draining,omitempty" doc:"The worker is shutting down and accepts no new jobs. This is permanent."`
+	Lent     int           `json:"lent,omitempty" doc:"The number of slots whose jobs are waiting for other tasks. The worker must be ready to run that many more jobs."`
 	Progress []JobProgress `json:"progress,omitempty" doc:"Replaces the progress of all jobs."`
 }
 

@@ -43,8 +43,17 @@ type Usage struct {
 }
 
 // NewUsage returns the usage of a worker with n assigned tasks, counting one slot for each.
-// Call [Usage.AddNeeds] for every task that may need more.
-func NewUsage(w *task.Registration, n int) Usage { return Usage{Slots: n, Left: w.Offers} }
+// Call [Usage.AddNeeds] for every task that may need more. Lent slots do not count as occupied.
+func NewUsage(w *task.Registration, n int) Usage {
+	return Usage{Slots: n - max(0, w.Lent), Left: w.Offers}
+}
+
+// maxLoansPerSlot is the number of waiting tasks per slot at which a worker stops accepting new parents.
+const maxLoansPerSlot = 16
+
+// TakesOnlyChildren reports whether a worker has lent so many slots that it accepts only tasks that other
+// tasks have submitted.
+func TakesOnlyChildren(w *task.Registration) bool { return w.Lent >= maxLoansPerSlot*max(1, w.Slots) }
 
 // AddNeeds accounts for the resources of an assigned task, and for its slots beyond the first.
 func (u *Usage) AddNeeds(d task.Demand) {
@@ -69,7 +78,7 @@ func (u Usage) FreeSlots(w *task.Registration) int {
 	if u.Exclusive {
 		return 0
 	}
-	return max(0, w.Slots-u.Slots)
+	return max(0, w.Slots-max(0, u.Slots))
 }
 
 // Fits reports whether a task with demand d can start in the given free slots and resources.
@@ -99,7 +108,7 @@ func IsSuspect(deaths int) bool { return deaths >= task.SuspectLost }
 
 // CanIsolate reports whether a worker with the given number of occupied slots can run a suspected
 // poison task in isolation.
-func CanIsolate(occupiedSlots int) bool { return occupiedSlots == 0 }
+func CanIsolate(occupiedSlots int) bool { return occupiedSlots <= 0 }
 
 // MaxIsolated returns how many of the available workers may run suspected poison tasks at the same
 // time. Half of the workers stay available for other tasks, unless there is only one worker.

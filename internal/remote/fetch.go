@@ -251,7 +251,7 @@ func (d *delivery) add(ctx context.Context, j *job, shared **sharedInputs) (left
 	expired := !j.expires.IsZero() && !j.expires.After(d.now)
 	if !expired && j.fault == nil {
 		// A job that counts as started must not wait for a slot. Later jobs must not take that slot.
-		if busy := d.held + len(d.jobs); j.startsOnDelivery() && (busy >= d.registration.Slots || j.assigned.Suspect() && busy > 0) {
+		if busy := d.held + len(d.jobs) - d.registration.Lent; j.startsOnDelivery() && (busy >= d.registration.Slots || j.assigned.Suspect() && busy > 0) {
 			d.closed = true
 			return true, nil
 		}

@@ -170,8 +170,11 @@ func (w *Worker) Heartbeat(ctx context.Context, in api.Heartbeat) (out api.Drain
 		return out, err
 	}
 	registration := coordinator.CheckOp(task.WorkerPath(w.instance), coordinator.AnyVersion)
-	if in.Draining && !w.registration.Draining {
-		w.registration.Draining = true
+	if in.Lent < 0 || in.Lent > maxSlots {
+		return out, invalidf("lent is %d, but must be from 0 to %d", in.Lent, maxSlots)
+	}
+	if in.Draining && !w.registration.Draining || in.Lent != w.registration.Lent {
+		w.registration.Draining, w.registration.Lent = w.registration.Draining || in.Draining, in.Lent
 		registration = coordinator.SetOp(task.WorkerPath(w.instance), w.registration.Encode(), coordinator.AnyVersion)
 	}
 	results, err := w.s.Multi(ctx, coordinator.SetOp(lease.Path(w.instance), w.lease.Encode(), coordinator.AnyVersion), registration)

@@ -7,7 +7,7 @@ import (
 )
 
 // sharedByRoles lists the packages that the master, the worker and the client may all import.
-const sharedByRoles = "internal/blobstore internal/attempts internal/dependency internal/retries/... internal/workflow coordinator task/... direct httpguard boottime machine metrics internal/certexpiry internal/seal internal/webhook/outbox"
+const sharedByRoles = "internal/parent internal/blobstore internal/attempts internal/dependency internal/retries/... internal/workflow coordinator task/... direct httpguard boottime machine metrics internal/certexpiry internal/seal internal/webhook/outbox"
 
 // importRules limits which packages of this module a package may import. Every rule that matches
 // a package applies to it. Test files are exempt.
@@ -16,7 +16,7 @@ const sharedByRoles = "internal/blobstore internal/attempts internal/dependency 
 // follows the rules of PKG. Any package may import a utility under internal/; see [isUtility].
 var importRules = []struct{ packages, mayImport, reason string }{
 	// The library, the master, the worker and the client.
-	{".", "submit worker coordinator access task/... internal/workflow internal/retries", "the library is built on the client and the worker"},
+	{".", "submit worker coordinator access task/... internal/workflow internal/retries/... internal/parent/...", "the library is built on the client and the worker"},
 	{"master/...", "master/... internal/placement " + sharedByRoles, "roles import neither each other nor the server"},
 	{"submit/...", "submit/... internal/audit internal/placement " + sharedByRoles, "roles import neither each other nor the server"},
 	{"worker/...", "worker/... internal/container " + sharedByRoles, "roles import neither each other nor the server"},
@@ -35,6 +35,7 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"master/board", "task task/array master/arrays internal/placement", "the scheduler is pure"},
 	{"internal/placement master/arrays master/schedule values", "task/...", "a pure package needs only the task types"},
 	{"internal/seal", "task coordinator", "seals need only the task types and a session"},
+	{"internal/parent", "task", "workers and clients share the state of a parent"},
 	{"internal/webhook", "", "the rules of webhooks are pure"},
 	{"internal/webhook/outbox", "coordinator", "the outbox needs only a session"},
 	{"internal/audit", "coordinator task", "the audit log needs only a session"},

@@ -22,7 +22,7 @@ func StepSpec(id task.ID, workflow task.Spec, step task.Step, idOf func(step int
 		spec.Array = &shape
 	}
 	spec.Step, spec.StepOf, spec.HeldWith = step.Name, id, id
-	spec.Owner, spec.ScheduledAt = workflow.Owner, workflow.ScheduledAt
+	spec.Owner, spec.ScheduledAt, spec.Depth = workflow.Owner, workflow.ScheduledAt, workflow.Depth
 	return spec
 }
 

@@ -18,6 +18,7 @@ func (b *Board) Moves(cost int) []Move {
 	if b.units.count[waiting]+b.units.count[directive]+len(b.recovery.lost)+len(b.arrays.byTask) > 0 {
 		p.capacities = b.workers.capacities(b.quarantine.emptying)
 		b.owners.countSlots(p.capacities)
+		b.ready.depthFirst = b.workers.anyLending()
 	}
 	if len(b.limits.byName) > 0 {
 		b.limits.recount(b.classes.all, b.workers.hasUnknownUsage())

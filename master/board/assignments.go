@@ -35,7 +35,7 @@ func (t *workerTable) beginAssignment(name string, u Unit) {
 	if _, ok := w.assigned[u]; !ok {
 		t.countAssigned(w, t.units.get(u), 1)
 	}
-	w.assigned[u] = assignment{since: w.listing, stage: creating, prefetched: len(w.assigned)+t.slotsStopping(w) >= w.reg.Slots}
+	w.assigned[u] = assignment{since: w.listing, stage: creating, prefetched: len(w.assigned)+t.slotsStopping(w) >= w.reg.Slots+w.reg.Lent}
 }
 
 // isMissing reports whether the question is about an assignment whose stage is [missing].

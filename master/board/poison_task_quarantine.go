@@ -166,10 +166,11 @@ func (w *worker) endIsolation(u Unit, now time.Time) {
 	}
 }
 
-// hasSuspect reports whether the worker's only unit is, or may be, a suspect.
+// hasSuspect reports whether the worker's only unit is, or may be, a suspect. A suspect that has lent
+// its slot is not isolated, because its children may need the worker.
 func (t *workerTable) hasSuspect(w *worker) bool {
 	u, r := t.onlyUnit(w)
-	return r != nil && (r.isSuspect() || w.mayBeSuspect(u, r))
+	return r != nil && w.reg.Lent == 0 && (r.isSuspect() || w.mayBeSuspect(u, r))
 }
 
 // onlyUnit returns the worker's unit if it has exactly one. Otherwise the record is nil.

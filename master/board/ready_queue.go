@@ -90,6 +90,8 @@ func (q *readyQueue) olderThan(u Unit) int {
 // A readySet maintains the ready queues of all classes, and orders the classes for scheduling.
 // Its lists of classes may contain classes whose queues have become empty.
 type readySet struct {
+	depthFirst bool // some task has lent its slot; see slot_lending.go
+
 	units   *unitTable
 	classes *classTable
 
@@ -270,7 +272,11 @@ const secondsPerPriority = 24 * 60 * 60
 // due returns the key that orders units across classes: the submit time in seconds, minus one day
 // per priority level. A priority is only a head start, so a low-priority unit cannot starve.
 func (s *readySet) due(c *class, u Unit) int64 {
-	return int64(*s.units.submitted(u)) - int64(c.priority)*secondsPerPriority
+	levels := int64(c.priority)
+	if s.depthFirst {
+		levels += int64(c.depth)
+	}
+	return int64(*s.units.submitted(u)) - levels*secondsPerPriority
 }
 
 // candidate returns the candidate for q, which must be a trimmed, non-empty queue of c.

@@ -15,6 +15,7 @@ import (
 type classKey struct {
 	requires   string // capabilities: sorted, deduplicated and NUL-separated
 	priority   int8
+	depth      int8 // see slot_lending.go
 	isArray    bool
 	isManaged  bool // see managedTable
 	isWorkflow bool
@@ -30,6 +31,7 @@ type classKey struct {
 func classKeyOf(s task.Spec) classKey {
 	k := classKey{priority: int8(s.Urgency()), isArray: s.Array != nil, isHook: s.HookOf != "", queueName: s.QueueName(), ownerName: ownerOf(&s), needs: s.Demand().Key()}
 	k.isWorkflow, k.isManaged = s.Workflow != nil, s.Workflow != nil || s.AwaitsItems()
+	k.depth = int8(min(max(0, s.Depth), task.MaxDepth))
 	k.timeout = placement.RoundTimeout(s.Timeout)
 	switch len(s.Requires) {
 	case 0:

@@ -49,6 +49,9 @@ func (c *capacity) take(of *class) {
 // hasRoom reports whether a unit of the class fits. Units that need resources are never prefetched,
 // because they would hold the resources while waiting for a slot.
 func (c *capacity) hasRoom(of *class) bool {
+	if of.depth == 0 && placement.TakesOnlyChildren(c.reg) {
+		return false
+	}
 	if of.demand.Exclusive && c.load > 0 && !c.assumeEmpty {
 		return false
 	}
@@ -157,7 +160,8 @@ func (t *workerTable) capacities(emptying string) []capacity {
 			prefetched, target := max(0, c.load-w.reg.Slots), 0
 			// Do not prefetch next to a multi-slot unit. The worker counts that unit as one slot,
 			// and would start prefetched units in its other slots.
-			if !w.manual && !u.MultiSlot {
+			// A worker with lent slots gets no prefetched units either, because they could overtake children.
+			if !w.manual && !u.MultiSlot && w.reg.Lent == 0 {
 				target = w.rate.prefetch(t.clock.now)
 			}
 			c.free, c.prefetch = u.FreeSlots(&w.reg), max(0, target-prefetched)

@@ -89,7 +89,7 @@ func (w *worker) register(data []byte) {
 	w.reg = task.ParseRegistration(data)
 	// End the pause if the worker's reason for handing units back is gone or known: a slot has become
 	// free, or its health has changed.
-	if (w.reg.Stopping < before.Stopping || w.reg.Failing != before.Failing || w.reg.Unhealthy != before.Unhealthy) && w.handedBack > 0 {
+	if (w.reg.Stopping < before.Stopping || w.reg.Lent > before.Lent || w.reg.Failing != before.Failing || w.reg.Unhealthy != before.Unhealthy) && w.handedBack > 0 {
 		w.pausedUntil, w.handedBack = time.Time{}, 0
 	}
 	w.leaving = w.reg.Draining

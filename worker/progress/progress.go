@@ -15,6 +15,7 @@
 package progress
 
 import (
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -43,6 +44,9 @@ type Attempt struct {
 
 	// Filter, if not nil, rewrites the text of each report. It must be set before the first report.
 	Filter func(text string) string
+
+	// Connect, if not nil, takes over each file that a command sends to its [Socket]. It must not block.
+	Connect func(*os.File)
 }
 
 // Begin registers an attempt of a task or array element. The caller must call End.

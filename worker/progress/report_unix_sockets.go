@@ -17,7 +17,6 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
 
-	"github.com/mwqueue/mw/internal/rawio"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
 )
@@ -196,7 +195,7 @@ func (s *Socket) assign(of *Attempt) {
 // Free returns the socket to the pool. It first reads pending datagrams, so that they are not
 // attributed to the next command.
 func (s *Socket) Free() {
-	_ = s.raw.Control(func(fd uintptr) { s.read(fd) })
+	_ = s.raw.Control(func(fd uintptr) { s.read(fd, true) })
 	s.assign(nil)
 	s.pool.mu.Lock()
 	defer s.pool.mu.Unlock()
@@ -207,25 +206,28 @@ func (s *Socket) Free() {
 
 // listen reads until the socket is closed.
 func (s *Socket) listen() {
-	for s.raw.Read(s.read) == nil {
+	for s.raw.Read(func(fd uintptr) bool { return s.read(fd, false) }) == nil {
 		time.Sleep(readPause)
 	}
 }
 
-// read processes pending datagrams and reports whether there were any.
-func (s *Socket) read(fd uintptr) (some bool) {
+// read processes pending datagrams and reports whether there were any. After the command has exited, it uses
+// a cheaper system call, which discards attached files.
+func (s *Socket) read(fd uintptr, exited bool) (some bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	const most = 1000 // more than the kernel buffers; reached only if a process keeps sending
 	for range most {
-		n, errno := rawio.Read(fd, s.line)
-		if errno == syscall.EINTR {
+		n, isReport, err := s.receive(fd, exited)
+		if errors.Is(err, syscall.EINTR) {
 			continue
 		}
-		if errno != 0 {
+		if err != nil {
 			break
 		}
-		some = true
+		if some = true; !isReport {
+			continue
+		}
 		p, err := task.ParseProgress(string(s.line[:n]))
 		if err != nil {
 			if s.attempt != nil && s.attempt.Filter != nil { // the error quotes the report

@@ -40,7 +40,7 @@ var specFields = map[string]fieldRule{
 	"constraint": settable | public, "exclusive": settable | public, "signal": settable | public,
 	"encrypted_env": settable, // It decrypts only for the owner and the command that it was made for.
 
-	"labels": settable | public, "parent": settable | public, "webhook": settable,
+	"labels": settable | public, "parent": settable | public, "depth": settable | public, "webhook": settable,
 	"on_success": settable, "on_failure": settable,
 	"workflow": settable | public, // Its content is private; see publicSpec.
 	"owner":    settable | public, // Submitting overwrites the owner.

@@ -141,7 +141,7 @@ func OpenClient(c *cli.Context) (ops.Queue, error) {
 		if err != nil {
 			return nil, err
 		}
-		return client, nil
+		return withinTask(client), nil
 	}
 	cfg, connected, err := QuietConfig(c)
 	if err != nil {
@@ -157,7 +157,7 @@ func OpenClient(c *cli.Context) (ops.Queue, error) {
 		return nil, err
 	}
 	connected()
-	return ops.Direct{Client: client, Coordinator: cfg}, nil
+	return withinTask(ops.Direct{Client: client, Coordinator: cfg}), nil
 }
 
 // ListAction returns the action of a command that takes no arguments and prints a list.

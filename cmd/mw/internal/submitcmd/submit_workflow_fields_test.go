@@ -83,7 +83,7 @@ func TestFlagsRoundTripThroughWorkflowFile(t *testing.T) {
 		}
 		c := cli.NewContext(app, nil, nil)
 		c.Command = newSubmitCommand()
-		again, err := parseTask(c, file.Tasks[0])
+		again, err := parseTask(c, file.Tasks[0], make(flagCache))
 		if err != nil {
 			t.Fatalf("%s%v", printed.String(), err)
 		}

@@ -1,0 +1,177 @@
+package parent
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"net"
+	"os"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// A command connects to its attempt by sending one end of a socket pair to its progress socket. The worker
+// greets it with an empty line. The command then sends one JSON request per line, and the worker responds to
+// each request with an Adoption. A closed connection reclaims the slot, so a killed process cannot leak a loan.
+
+// A request is one line from a command.
+type request struct {
+	Lend    *bool    `json:"lend,omitempty"`
+	Digests []string `json:"digests,omitempty"`
+}
+
+const (
+	maxDigests = 500      // per request
+	maxRequest = 64 << 10 // bytes
+	maxConns   = 4096     // per attempt
+
+	// greetingTimeout limits the wait for a worker that is stopped. An older worker closes the connection.
+	greetingTimeout = time.Minute
+)
+
+// A server serves one connection.
+type server struct{ conn net.Conn }
+
+// Serve serves a command's connection in the background until it closes or the attempt ends. It closes the file.
+func (a *Attempt) Serve(f *os.File) {
+	defer f.Close()
+	conn, err := net.FileConn(f)
+	if err != nil {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.ended || len(a.conns) >= maxConns {
+		_ = conn.Close()
+		return
+	}
+	if a.conns == nil {
+		a.conns = make(map[*server]bool)
+	}
+	s := &server{conn}
+	a.conns[s] = true
+	go func() {
+		s.run(a)
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		delete(a.conns, s)
+	}()
+}
+
+func (s *server) run(a *Attempt) {
+	defer s.conn.Close()
+	reclaim := func() {}
+	defer func() { reclaim() }()
+	lines := bufio.NewScanner(s.conn)
+	lines.Buffer(nil, maxRequest)
+	for _, err := s.conn.Write([]byte("\n")); err == nil && lines.Scan(); {
+		var r request
+		if json.Unmarshal(lines.Bytes(), &r) != nil {
+			return
+		}
+		if r.Lend != nil {
+			if reclaim(); *r.Lend {
+				reclaim = a.Lend()
+			}
+		}
+		adoption, _ := a.Adopt(r.Digests) // An Attempt returns no errors.
+		err = json.NewEncoder(s.conn).Encode(adoption)
+	}
+}
+
+// A Conn is the [Parent] of a process that runs as part of a task. It is safe for concurrent use.
+type Conn struct {
+	mu        sync.Mutex
+	conn      net.Conn
+	responses *json.Decoder
+	waits     int
+}
+
+// Dial connects to the attempt that owns a progress socket. It fails if the worker has no such support.
+func Dial(socket string) (*Conn, error) {
+	conn, err := sendSocket(socket)
+	if err != nil {
+		return nil, err
+	}
+	_ = conn.SetReadDeadline(time.Now().Add(greetingTimeout)) // The read reports a broken connection.
+	if _, err := conn.Read(make([]byte, 1)); err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	_ = conn.SetReadDeadline(time.Time{})
+	return &Conn{conn: conn, responses: json.NewDecoder(conn)}, nil
+}
+
+// sendSocket creates a socket pair, sends one end to a datagram socket, and returns the other end.
+func sendSocket(path string) (net.Conn, error) {
+	sender, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: path, Net: "unixgram"})
+	if err != nil {
+		return nil, err
+	}
+	defer sender.Close()
+	raw, err := sender.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer syscall.Close(pair[1])
+	ours := os.NewFile(uintptr(pair[0]), "worker")
+	defer ours.Close()
+	_ = sender.SetWriteDeadline(time.Now().Add(greetingTimeout)) // The write reports a broken socket.
+	// Package net rejects control messages on a connected datagram socket.
+	timeout := raw.Write(func(fd uintptr) bool {
+		err = syscall.Sendmsg(int(fd), []byte("connect"), syscall.UnixRights(pair[1]), nil, 0)
+		return err != syscall.EAGAIN
+	})
+	if err := errors.Join(timeout, err); err != nil {
+		return nil, err
+	}
+	return net.FileConn(ours)
+}
+
+// Close reclaims the slot, and closes the connection.
+func (c *Conn) Close() error { return c.conn.Close() }
+
+// Lend implements [Parent]. It ignores errors, because a connection breaks only when the attempt has ended.
+func (c *Conn) Lend() (reclaim func()) {
+	c.addWaits(1)
+	return sync.OnceFunc(func() { c.addWaits(-1) })
+}
+
+func (c *Conn) addWaits(n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	was := c.waits > 0
+	if c.waits += n; was != (c.waits > 0) {
+		_, _ = c.sendLocked(request{Lend: new(!was)})
+	}
+}
+
+// Adopt implements [Parent].
+func (c *Conn) Adopt(digests []string) (a Adoption, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(digests) == 0 {
+		return c.sendLocked(request{})
+	}
+	var keys []string
+	for some := range slices.Chunk(digests, maxDigests) {
+		if a, err = c.sendLocked(request{Digests: some}); err != nil {
+			return a, err
+		}
+		keys = append(keys, a.Keys...)
+	}
+	a.Keys = keys
+	return a, nil
+}
+
+func (c *Conn) sendLocked(r request) (a Adoption, err error) {
+	if err = json.NewEncoder(c.conn).Encode(r); err == nil {
+		err = c.responses.Decode(&a)
+	}
+	return a, err
+}

@@ -1,0 +1,148 @@
+// Package parent lets a running task submit other tasks and wait for them.
+//
+// While the parent waits, it lends its slot, so that its children can run even on a single slot. Each child
+// gets an idempotency key that is derived from the parent, so that a retried parent finds its children.
+//
+// A worker keeps an [Attempt] for each running task. A Go handler reaches it through its context. The mw
+// command reaches it through a [Conn].
+package parent
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/mwqueue/mw/task"
+)
+
+// A Parent is the running attempt on whose behalf a client submits and waits.
+type Parent interface {
+	// Lend lends the attempt's slot until the caller calls reclaim. Calls may overlap.
+	Lend() (reclaim func())
+
+	// Adopt returns an idempotency key for each digest of a new child.
+	Adopt(digests []string) (Adoption, error)
+}
+
+// An Adoption describes the parent to its new children.
+type Adoption struct {
+	Parent task.ID  `json:"parent"`
+	Depth  int      `json:"depth"` // the children's [task.Spec].Depth
+	First  bool     `json:"first"` // no earlier attempt can have submitted children
+	Keys   []string `json:"keys"`  // empty if the attempt has too many children
+}
+
+type contextKey struct{}
+
+// With returns a context that carries the parent.
+func With(ctx context.Context, p Parent) context.Context {
+	return context.WithValue(ctx, contextKey{}, p)
+}
+
+// From returns the parent in ctx, or nil.
+func From(ctx context.Context) Parent {
+	p, _ := ctx.Value(contextKey{}).(Parent)
+	return p
+}
+
+// Lend lends the slot of the parent in ctx, if there is one, until the caller calls reclaim.
+func Lend(ctx context.Context) (reclaim func()) {
+	if p := From(ctx); p != nil {
+		return p.Lend()
+	}
+	return func() {}
+}
+
+const (
+	// lendDelay keeps the slot during a wait for a task that has already finished.
+	lendDelay = 5 * time.Millisecond
+
+	// maxDistinct limits the memory of an attempt. Further distinct children get no keys.
+	maxDistinct = 1_000_000
+)
+
+// A Host is the worker's side of an [Attempt].
+type Host interface {
+	// Identity returns the attempt's description without keys, and the UUID that all attempts of its task share.
+	Identity() (a Adoption, idempotencyKey string)
+
+	// SetLending reports that the attempt has lent or reclaimed its slot. It must not block.
+	SetLending(bool)
+}
+
+// An Attempt is the [Parent] in a worker's process. It is safe for concurrent use.
+type Attempt struct {
+	host Host
+
+	mu      sync.Mutex
+	waits   int
+	lending bool
+	ended   bool
+	timer   *time.Timer       // starts the loan
+	counts  map[uuid.UUID]int // the number of children with each digest
+	conns   map[*server]bool
+}
+
+// NewAttempt returns the state of an attempt. The caller must call End.
+func NewAttempt(h Host) *Attempt { return &Attempt{host: h} }
+
+// Lend implements [Parent]. Reclaiming never blocks: the worker may exceed its slots until a task finishes.
+func (a *Attempt) Lend() (reclaim func()) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.waits++; a.waits == 1 {
+		a.timer = time.AfterFunc(lendDelay, func() {
+			a.mu.Lock()
+			defer a.mu.Unlock()
+			a.setLendingLocked(a.waits > 0 && !a.ended)
+		})
+	}
+	return sync.OnceFunc(func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		if a.waits--; a.waits == 0 {
+			a.timer.Stop()
+			a.setLendingLocked(false)
+		}
+	})
+}
+
+func (a *Attempt) setLendingLocked(lending bool) {
+	if a.lending != lending {
+		a.lending = lending
+		a.host.SetLending(lending)
+	}
+}
+
+// Adopt implements [Parent]. Equal children get different keys, in the order of the calls.
+func (a *Attempt) Adopt(digests []string) (Adoption, error) {
+	adoption, identity := a.host.Identity()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(a.counts) >= maxDistinct {
+		return adoption, nil
+	}
+	if a.counts == nil {
+		a.counts = make(map[uuid.UUID]int)
+	}
+	for _, digest := range digests {
+		child := uuid.NewSHA1(uuid.Nil, []byte(identity+"/"+digest))
+		adoption.Keys = append(adoption.Keys, uuid.NewSHA1(child, fmt.Append(nil, a.counts[child])).String())
+		a.counts[child]++
+	}
+	return adoption, nil
+}
+
+// End reclaims the slot for good, and closes the connections of the attempt's commands.
+func (a *Attempt) End() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.ended = true
+	a.setLendingLocked(false)
+	for s := range a.conns {
+		_ = s.conn.Close() // The server's goroutine exits.
+	}
+}
