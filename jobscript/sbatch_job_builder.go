@@ -52,6 +52,9 @@ type Job struct {
 	// Ignored lists the options that have no effect in mw, as NAME or NAME=VALUE.
 	Ignored []string
 
+	// Notices holds lines that the job prints to its stderr before the script starts.
+	Notices []string
+
 	// Options holds the last value of each sbatch option, by its long name.
 	Options map[string]string
 

@@ -34,6 +34,9 @@ func (s Script) Argv(job *Job, args ...string) []string {
 	lines := wrapperMarker + wrapperPrologue
 	if job != nil {
 		lines += job.attemptVariables() + job.redirect()
+		for _, notice := range job.Notices {
+			lines += `printf '%s\n' ` + literal(notice) + " >&2\n"
+		}
 		if shell == "bash" && moduleCall().Match(s.Text) && !moduleTest().Match(s.Text) {
 			lines += moduleFallback
 		}
@@ -56,10 +59,13 @@ func (s Script) Argv(job *Job, args ...string) []string {
 func literalArguments(args []string) string {
 	code := "set --"
 	for _, arg := range args {
-		code += " " + strings.ReplaceAll(quote(arg), "{", "{''")
+		code += " " + literal(arg)
 	}
 	return code + "\n"
 }
+
+// literal is like quote, but also breaks up the placeholders of job arrays, such as {}.
+func literal(text string) string { return strings.ReplaceAll(quote(text), "{", "{''") }
 
 // Command returns the script name and arguments from a command built by [Script.Argv]. ok is false
 // for any other command.

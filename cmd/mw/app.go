@@ -11,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/daemoncmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/servercmd"
+	"github.com/mwqueue/mw/cmd/mw/internal/slurmcmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/submitcmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/taskcmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/tokencmd"
@@ -62,6 +63,7 @@ func builders() []builder {
 		{"owner", clustercmd.OwnerCommand},
 		{"audit", clustercmd.AuditCommand},
 		{"cron", submitcmd.CronCommand},
+		{"slurm", slurmcmd.Command},
 		{"lock", zkcmd.LockCommand},
 		{"server", servercmd.ServerCommand},
 		{"master", daemoncmd.MasterCommand},
@@ -127,5 +129,6 @@ func noCommand(c *cli.Context) error {
 // runLine runs a command line.
 func runLine(ctx context.Context, argv []string) error {
 	ctx = caller.With(ctx, caller.Identity{Name: caller.LocalUser(task.CheckOwner)})
+	argv = slurmcmd.Dispatch(argv)
 	return cmdline.Run(ctx, appFor(argv), argv)
 }

@@ -76,7 +76,7 @@ func grouped(flags []cli.Flag) (groups []flagGroup) {
 // commandThemes groups and orders the commands in mw's help. Commands that are not listed go into
 // the last group.
 var commandThemes = []struct{ title, names string }{
-	{"Run commands", "submit each cron lock"},
+	{"Run commands", "submit each cron slurm lock"},
 	{"Inspect tasks", "ps top status explain graph events wait logs results files"},
 	{"Control tasks", "cancel retry resume edit signal requeue hold release"},
 	{"Manage workers, queues and limits", "workers drain undrain queue limit store secret"},

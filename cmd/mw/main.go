@@ -9,6 +9,7 @@
 //	clustercmd   workers, drain, undrain, queue, limit, secret, webhook, owner, audit
 //	daemoncmd    dev, master, worker, autoscale, guard
 //	servercmd    server, doctor
+//	slurmcmd     slurm
 //	accesscmd    access
 //	zkcmd        zk, lock
 //	benchcmd     bench

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mwqueue/mw/cmd/mw/internal/slurmcmd"
 	"github.com/mwqueue/mw/internal/testenv"
 	"github.com/mwqueue/mw/mwtest"
 	"github.com/rogpeppe/go-internal/testscript"
@@ -30,6 +31,9 @@ func TestMain(m *testing.M) {
 		mw = mwOnApache
 	} else if os.Getenv(apiVariable) != "" {
 		mw = mwOverAPI
+	}
+	if slurmcmd.Dispatch(os.Args)[0] != os.Args[0] { // The test binary runs through a link such as sbatch.
+		mw()
 	}
 	testscript.Main(m, map[string]func(){"mw": mw, "container": container, "children": startChildren, "receiver": receiveWebhooks})
 }

@@ -43,7 +43,9 @@ func NormalizeArgs(app *cli.App, argv []string) []string {
 			}
 			at, command = commands[i], cmp.Or(command, word)
 			commands, flags = at.Subcommands, at.Flags
-			line, rest = append(line, word), rest[1:]
+			if line, rest = append(line, word), rest[1:]; at.SkipFlagParsing {
+				return append(line, rest...)
+			}
 			continue
 		}
 		if word == "--" {

@@ -1,6 +1,7 @@
 package taskcmd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -67,6 +68,7 @@ Examples:
 			if !c.Args().Present() {
 				return cmdline.Usagef(c, "requeue needs a task ID")
 			}
+			c.Context = context.WithoutCancel(c.Context) // A task that requeues itself receives SIGTERM.
 			return signalTasks(c, c.Args().Slice(), signals.Action{Requeue: true})
 		},
 	}

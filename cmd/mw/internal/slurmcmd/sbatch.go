@@ -1,0 +1,228 @@
+package slurmcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/connect"
+	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
+	"github.com/mwqueue/mw/internal/caller"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/slurm"
+	"github.com/mwqueue/mw/jobscript"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/urfave/cli/v2"
+)
+
+const sbatchHelp = `Submits a script, which is read from stdin if no file is named, and prints
+"Submitted batch job ID". The command line overrides SBATCH_* variables, which
+override the script's #SBATCH, #PBS and #BSUB lines.
+
+The job receives your whole environment, encrypted so that only workers can read
+it. The job runs in the current directory, and writes its output to
+slurm-ID.out there. Options without an effect in mw are listed on stderr.
+
+The options are those of Slurm's sbatch. The additional option --dry-run prints
+the equivalent flags of "mw submit" and the job's variables, and submits
+nothing.
+
+Examples:
+   mw slurm sbatch --time 2:00:00 --cpus-per-task 4 job.sh
+   mw slurm sbatch --array 1-100%8 --wrap './step $SLURM_ARRAY_TASK_ID'`
+
+// exitBadOption is the exit code of Slurm's sbatch for an invalid option.
+const exitBadOption = 255
+
+func sbatch(c *cli.Context) error {
+	badOption := func(err error) error {
+		_ = report(c, err)
+		return cmdline.Exit(exitBadOption)
+	}
+	in, err := jobscript.ParseInvocation(c.Args().Slice(), os.LookupEnv)
+	if err != nil {
+		return badOption(cmdline.Usagef(c, "%v", err))
+	}
+	if done, err := printAbout(c, func(name string) bool { return has(in.Options, name) }); done {
+		return err
+	}
+	script, err := readScript(c.Context, in)
+	if err != nil {
+		return err
+	}
+	from, err := currentCaller()
+	if err != nil {
+		return err
+	}
+	s, err := slurm.NewSubmission(in, script, from, time.Now())
+	if err != nil {
+		return badOption(err)
+	}
+	isTrial := has(s.Job.Options, "dry-run") || has(s.Job.Options, "test-only")
+	if isOutputMerged() && !isTrial {
+		s.DeferWarnings()
+	}
+	for _, text := range s.Warnings {
+		notef(c, "warning", "%s", text)
+	}
+	switch {
+	case has(s.Job.Options, "dry-run"):
+		return write(c, s.Describe())
+	case isTrial:
+		notef(c, "test only", "the job is valid, and was not submitted")
+		return nil
+	}
+	return connect.WithClient(c, func(q ops.Queue) error { return submitJob(c, q, s) })
+}
+
+func has(options map[string]string, name string) bool {
+	_, ok := options[name]
+	return ok
+}
+
+// isOutputMerged reports whether stdout and stderr are the same pipe. Workflow tools read the job's ID
+// from the first or last line of such a pipe, so sbatch must print nothing else.
+func isOutputMerged() bool {
+	stdout, err1 := os.Stdout.Stat()
+	stderr, err2 := os.Stderr.Stat()
+	return err1 == nil && err2 == nil && os.SameFile(stdout, stderr) && stdout.Mode()&(os.ModeNamedPipe|os.ModeSocket) != 0
+}
+
+// readScript returns the script that --wrap defines, or reads it from its file or from stdin.
+func readScript(ctx context.Context, in jobscript.Invocation) (s jobscript.Script, err error) {
+	name, file := "sbatch", os.Stdin
+	switch {
+	case has(in.Options, "wrap") && len(in.Args) > 0:
+		return s, errors.New("Script arguments not permitted with --wrap option")
+	case has(in.Options, "wrap"):
+		// The no-op command keeps the text from being read as directives.
+		return jobscript.Read("wrap", []byte("#!/bin/sh\n:\n"+in.Options["wrap"]+"\n"))
+	case len(in.Args) > 0 && in.Args[0] != "/dev/stdin":
+		name = in.Args[0]
+		if file, err = os.Open(name); err != nil {
+			return s, fmt.Errorf("Unable to open file %s: %w", name, errors.Unwrap(err))
+		}
+		defer file.Close()
+	}
+	var text []byte
+	read := make(chan error, 1)
+	go func() { // Runs until the input ends or the process exits.
+		var err error
+		text, err = io.ReadAll(io.LimitReader(file, task.MaxStdin+1))
+		read <- err
+	}()
+	select {
+	case err = <-read:
+	case <-ctx.Done():
+		return s, context.Cause(ctx)
+	}
+	switch {
+	case err != nil:
+		return s, err
+	case len(text) > task.MaxStdin:
+		return s, fmt.Errorf("the script is larger than %d KiB: submit a short script that runs it", task.MaxStdin>>10)
+	}
+	if s, err = jobscript.Read(name, text); err != nil {
+		return s, fmt.Errorf("Batch script %w", err)
+	}
+	return s, nil
+}
+
+func currentCaller() (from jobscript.Caller, err error) {
+	mask := syscall.Umask(0o077)
+	syscall.Umask(mask)
+	from = jobscript.Caller{User: login(), Umask: fmt.Sprintf("%03o", mask)}
+	from.Host, _ = os.Hostname()
+	from.Dir, err = os.Getwd()
+	return from, err
+}
+
+func submitJob(c *cli.Context, q ops.Queue, s slurm.Submission) error {
+	ref, err := create(c.Context, q, s)
+	if err != nil {
+		return fmt.Errorf("Batch job submission failed: %w", err)
+	}
+	options, id := s.Job.Options, ref.ID.Short()
+	if !isOutputMerged() && !has(options, "quiet") {
+		warnIfUnschedulable(c, q, ref.ID)
+	}
+	switch named := has(options, "clusters"); {
+	case has(options, "parsable") && named:
+		err = write(c, id+";"+slurm.ClusterName+"\n")
+	case has(options, "parsable"):
+		err = write(c, id+"\n")
+	case has(options, "quiet"):
+	case named:
+		err = write(c, "Submitted batch job "+id+" on cluster "+slurm.ClusterName+"\n")
+	default:
+		err = write(c, "Submitted batch job "+id+"\n")
+	}
+	if err != nil || !has(options, "wait") {
+		return err
+	}
+	return waitForJob(c.Context, q, ref)
+}
+
+// create completes the spec with its dependencies and the caller's environment, and submits it.
+func create(ctx context.Context, q ops.Queue, s slurm.Submission) (ref ops.Ref, err error) {
+	spec := s.Spec
+	if spec.Singleton {
+		for t, err := range q.All(ctx, submit.Query{Name: spec.Name, Owner: caller.From(ctx).Name, States: unfinishedStates, NoControl: true, Brief: true}) {
+			if err != nil {
+				return ref, err
+			}
+			s.Dependencies = append(s.Dependencies, ops.Dependency{After: task.After{Task: t.ID, If: task.IfAny}})
+		}
+	}
+	if len(s.Dependencies) > 0 {
+		if spec.After, err = q.ResolveDependencies(ctx, s.Dependencies); err != nil {
+			return ref, fmt.Errorf("Job dependency problem: %w", err)
+		}
+	}
+	if spec, err = ops.WithEnvironment(ctx, q, spec, s.Exported(os.Environ())); err != nil {
+		return ref, err
+	}
+	if spec.Array == nil {
+		return foreground.Submit(ctx, q, spec)
+	}
+	a, err := q.SubmitArray(ctx, spec, s.Elements)
+	if err != nil && a.ID != "" {
+		err = cmdline.WithHint(err, `the array was only partly submitted and will not run; remove it with "scancel %s"`, a.ID.Short())
+	}
+	return a.Ref, err
+}
+
+// warnIfUnschedulable prints a warning if no current worker can run a job. Slurm rejects such a job,
+// but mw keeps it, because workers come and go.
+func warnIfUnschedulable(c *cli.Context, q ops.Queue, id task.ID) {
+	ctx, cancel := context.WithTimeout(c.Context, 2*time.Second)
+	defer cancel()
+	if r, err := q.PendingReason(ctx, id); err == nil && r.Topic == "workers" {
+		notef(c, "warning", "the job is pending: %s", strings.TrimSpace(r.Text))
+	}
+}
+
+// waitForJob implements --wait. The exit code is the highest of the job's or its elements' codes.
+func waitForJob(ctx context.Context, q ops.Queue, ref ops.Ref) error {
+	r, err := q.Wait(ctx, ref)
+	if err != nil || r.Status == task.StatusDone {
+		return err
+	}
+	jobs, err := newJobReader(ctx, q, slurm.Filter{IDs: []string{ref.ID.Short()}}).read()
+	highest := 1
+	for _, j := range jobs {
+		code, _ := j.ExitCode()
+		highest = max(highest, code)
+	}
+	if err != nil {
+		return err
+	}
+	return cmdline.Exit(highest)
+}

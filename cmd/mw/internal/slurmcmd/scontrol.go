@@ -1,0 +1,192 @@
+package slurmcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/connect"
+	"github.com/mwqueue/mw/internal/hostlist"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/signals"
+	"github.com/mwqueue/mw/internal/slurm"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/urfave/cli/v2"
+)
+
+const scontrolHelp = `These commands are supported:
+
+   show job [JOB], show node [NAMES], show partition [NAME], show config
+   show hostnames [LIST], show hostlist NAMES
+   hold JOBS, release JOBS
+   requeue JOBS                  stop running jobs and start them again
+   update JobId=JOB KEY=VALUE…   set TimeLimit, Partition, Nice or StartTime
+   update NodeName=NAMES State=DRAIN, or State=RESUME
+   ping
+
+Example:
+   mw slurm scontrol show job 42`
+
+func scontrol(c *cli.Context, o slurm.Options) error {
+	if len(o.Args) == 0 {
+		return cmdline.Usagef(c, "scontrol needs a command")
+	}
+	args := o.Args[1:]
+	switch command := slurm.Keyword(o.Args[0], "show", "hold", "uhold", "release", "requeue", "update", "ping"); command {
+	case "show":
+		return show(c, args, o.Has("oneliner"))
+	case "hold", "uhold", "release":
+		action := map[bool]ops.Action{true: ops.Release, false: ops.Hold}[command == "release"]
+		return changeJobs(c, args, func(ctx context.Context, q ops.Queue, id slurm.JobID) error {
+			if id.Elements != nil {
+				return errWholeArray
+			}
+			return ops.ControlOne(ctx, q, action, id.Task)
+		})
+	case "requeue":
+		// A job that requeues itself receives SIGTERM, and may check the exit code of this process.
+		c.Context = context.WithoutCancel(c.Context)
+		return changeJobs(c, args, requeue)
+	case "update":
+		return update(c, args)
+	case "ping":
+		return connect.WithClient(c, func(q ops.Queue) error {
+			if leads, err := q.Leads(c.Context); err != nil || !leads {
+				return cmp.Or(err, errors.New("no master is active"))
+			}
+			return write(c, "Slurmctld(primary) at "+slurm.ClusterName+" is UP\n")
+		})
+	}
+	return cmdline.Usagef(c, "invalid or unsupported keyword: %s", o.Args[0])
+}
+
+var errWholeArray = errors.New("this command applies only to a whole array")
+
+func show(c *cli.Context, args []string, oneLine bool) error {
+	if len(args) == 0 {
+		return cmdline.Usagef(c, "show needs an entity, such as job or node")
+	}
+	entity, list, _ := strings.Cut(args[0], "=")
+	list = strings.Trim(list+","+strings.Join(args[1:], ","), ",")
+	switch entity = slurm.Keyword(entity, "jobs", "jobid", "config", "hostnames", "hostlist", "nodes", "partitions", "partitionname"); entity {
+	case "jobs", "jobid":
+		return connect.WithClient(c, func(q ops.Queue) error {
+			r := newJobReader(c.Context, q, slurm.Filter{IDs: splitIDs([]string{list})})
+			r.readsStarts = true
+			jobs, err := r.read()
+			if err != nil || len(jobs) == 0 && list != "" {
+				return cmp.Or(err, errInvalidJob)
+			}
+			return write(c, slurm.ShowJobs(jobs, oneLine, time.Now()))
+		})
+	case "config":
+		return write(c, slurm.ShowConfig(time.Now()))
+	case "hostnames":
+		list = cmp.Or(list, os.Getenv("SLURM_JOB_NODELIST"))
+	case "":
+		return cmdline.Usagef(c, "invalid or unsupported entity: %s", args[0])
+	}
+	names, err := hostlist.Expand(list)
+	switch {
+	case err != nil:
+		return err
+	case strings.HasPrefix(entity, "host") && len(names) == 0:
+		return errors.New("host list is empty")
+	case entity == "hostnames":
+		return write(c, strings.Join(names, "\n")+"\n")
+	case entity == "hostlist":
+		return write(c, hostlist.Compress(names)+"\n")
+	}
+	return connect.WithClient(c, func(q ops.Queue) error {
+		cluster, err := readCluster(c.Context, q)
+		text := cluster.ShowPartitions(names, oneLine)
+		if entity == "nodes" {
+			text = cluster.ShowNodes(names, oneLine)
+		}
+		if err != nil || text == "" && list != "" {
+			return cmp.Or(err, fmt.Errorf("%s not found", list))
+		}
+		return write(c, text)
+	})
+}
+
+// changeJobs applies a change to each job that the arguments name.
+func changeJobs(c *cli.Context, args []string, change func(context.Context, ops.Queue, slurm.JobID) error) error {
+	f := slurm.Filter{IDs: splitIDs(args)}
+	for i, id := range f.IDs {
+		if key, value, ok := strings.Cut(id, "="); ok && slurm.Keyword(key, "jobid") != "" {
+			f.IDs[i] = value
+		}
+	}
+	if len(f.IDs) == 0 {
+		return cmdline.Usagef(c, "the command needs a job ID")
+	}
+	return connect.WithClient(c, func(q ops.Queue) error {
+		ctx, cancel := context.WithTimeout(c.Context, controlTimeout)
+		defer cancel()
+		r := newJobReader(ctx, q, f)
+		ids, err := r.selectJobs(false)
+		if err != nil || r.found < len(f.IDs) {
+			return cmp.Or(err, errInvalidJob)
+		}
+		return forEach(c, ids, func(id slurm.JobID) error { return change(ctx, q, id) })
+	})
+}
+
+func requeue(ctx context.Context, q ops.Queue, id slurm.JobID) error {
+	_, err := q.Signal(ctx, id.Task, ops.SignalRequest{Action: signals.Action{Requeue: true}, Elements: id.ElementRanges()})
+	if errors.Is(err, submit.ErrFinal) {
+		return cmdline.WithHint(err, `only a running job can be requeued; "mw retry %s" runs a finished job again under a new ID`, id.Task.Short())
+	}
+	return err
+}
+
+func update(c *cli.Context, args []string) error {
+	settings, err := slurm.ParseSettings(args)
+	switch {
+	case err != nil:
+		return err
+	case settings["nodename"] != "":
+		return updateNodes(c, settings)
+	case settings["jobid"] == "":
+		return cmdline.Usagef(c, "update needs JobId=JOB or NodeName=NAMES")
+	}
+	edit, err := slurm.JobEdit(settings, time.Now())
+	if err != nil {
+		return err
+	}
+	return changeJobs(c, []string{settings["jobid"]}, func(ctx context.Context, q ops.Queue, id slurm.JobID) (refusal error) {
+		if id.Elements != nil {
+			return errWholeArray
+		}
+		err := q.Edit(ctx, ops.Targets{IDs: []task.ID{id.Task}}, edit, func(_ task.ID, err error) { refusal = err })
+		return cmp.Or(err, refusal)
+	})
+}
+
+func updateNodes(c *cli.Context, settings map[string]string) error {
+	names, err := hostlist.Expand(settings["nodename"])
+	state := slurm.Keyword(settings["state"], "drain", "resume", "undrain", "idle")
+	for key := range settings {
+		if key != "nodename" && key != "state" && key != "reason" {
+			state = ""
+		}
+	}
+	if err != nil || state == "" {
+		return cmp.Or(err, errors.New("mw can change only the state of a node: use State=DRAIN or State=RESUME"))
+	}
+	return connect.WithClient(c, func(q ops.Queue) error {
+		for _, name := range names {
+			if _, err := q.Drain(c.Context, name, task.Drain{Draining: state == "drain"}); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}

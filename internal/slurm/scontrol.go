@@ -1,0 +1,176 @@
+package slurm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/jobscript"
+	"github.com/mwqueue/mw/task"
+)
+
+// ScontrolOptions lists the options of scontrol for [ParseOptions].
+const ScontrolOptions = `all|a clusters|cluster|M= details|d local oneliner|o quiet|Q verbose|v`
+
+// Version is the version of Slurm whose commands this package follows.
+const Version = "22.05.0"
+
+// record formats the lines of one entry of "scontrol show".
+func record(oneLine bool, lines ...string) string {
+	for i, line := range lines {
+		lines[i] = fit(line, 0, false, "")
+	}
+	if oneLine {
+		return strings.Join(lines, " ") + "\n"
+	}
+	return strings.Join(lines, "\n   ") + "\n\n"
+}
+
+// ShowJobs returns the output of "scontrol show job".
+func ShowJobs(jobs []Job, oneLine bool, now time.Time) string {
+	if len(jobs) == 0 {
+		return "No jobs in the system\n"
+	}
+	var b strings.Builder
+	for _, j := range slices.SortedFunc(slices.Values(jobs), compareIDs) {
+		spec, id, requeue, restarts := j.Task.Spec, "JobId="+j.number(), 1, j.Task.Attempts
+		if j.Positions != nil {
+			id += fmt.Sprintf(" ArrayJobId=%s ArrayTaskId=%s", j.Task.ID.Short(), j.indexes())
+		}
+		if spec.AtMostOnce {
+			requeue = 0
+		}
+		if j.State.Ended() {
+			restarts = max(0, restarts-1)
+		}
+		b.WriteString(record(oneLine,
+			id+" JobName="+j.name(),
+			"UserId="+j.user(),
+			fmt.Sprintf("Priority=%s Nice=%s Account=%s QOS=%s", j.priority(), j.nice(), orNull(j.Account()), orNull(j.variable("SLURM_JOB_QOS"))),
+			fmt.Sprintf("JobState=%s Reason=%s Dependency=%s", j.State, j.reason(now), orNull(j.dependency())),
+			fmt.Sprintf("Requeue=%d Restarts=%d BatchFlag=1 Reboot=0 ExitCode=%s", requeue, restarts, j.exitText()),
+			fmt.Sprintf("RunTime=%s TimeLimit=%s TimeMin=N/A", longDuration(j.elapsed(now)), limitText(j.limit(), longDuration)),
+			"SubmitTime="+timeText(j.Task.Submitted, "Unknown"),
+			fmt.Sprintf("StartTime=%s EndTime=%s", timeText(j.Start, "Unknown"), timeText(j.expectedEnd(), "Unknown")),
+			"Partition="+spec.QueueName(),
+			"NodeList="+j.Node,
+			fmt.Sprintf("NumNodes=%d NumCPUs=%d NumTasks=%d CPUs/Task=%d", j.nodes(), j.cpus(), max(j.count("SLURM_NTASKS"), j.nodes()), j.count("SLURM_CPUS_PER_TASK")),
+			"TRES="+j.resources(),
+			"Features="+orNull(spec.Constraint),
+			"Command="+orNull(j.command()),
+			"WorkDir="+orNull(spec.Dir),
+			"StdErr="+orNull(j.file(errorVariable)),
+			"StdOut="+orNull(j.file(outputVariable)),
+		))
+	}
+	return b.String()
+}
+
+// ShowPartitions returns the output of "scontrol show partition" for the named partitions, or for all.
+func (c Cluster) ShowPartitions(names []string, oneLine bool) string {
+	var b strings.Builder
+	for _, name := range c.partitions() {
+		if !allows(names, name) {
+			continue
+		}
+		g, cpus, memory := c.group(name), 0, int64(0)
+		for _, n := range g.nodes {
+			cpus, memory = cpus+n.Slots, memory+n.Offers[task.Memory]>>20<<20
+		}
+		b.WriteString(record(oneLine,
+			"PartitionName="+name,
+			"AllowGroups=ALL AllowAccounts=ALL AllowQos=ALL",
+			"AllocNodes=ALL Default="+map[bool]string{true: "YES", false: "NO"}[name == task.DefaultQueue],
+			"DefaultTime=NONE",
+			"MaxNodes=UNLIMITED MaxTime=UNLIMITED MinNodes=0 LLN=NO MaxCPUsPerNode=UNLIMITED",
+			"Nodes="+orNull(g.names()),
+			fmt.Sprintf("State=%s TotalCPUs=%d TotalNodes=%d", map[bool]string{false: "UP", true: "DOWN"}[g.paused], cpus, len(g.nodes)),
+			"DefMemPerNode=UNLIMITED MaxMemPerNode=UNLIMITED",
+			fmt.Sprintf("TRES=cpu=%d,mem=%s,node=%d", cpus, sizeText(memory), len(g.nodes)),
+		))
+	}
+	return b.String()
+}
+
+// ShowNodes returns the output of "scontrol show node" for the named nodes, or for all.
+func (c Cluster) ShowNodes(names []string, oneLine bool) string {
+	var b strings.Builder
+	for _, n := range c.Nodes {
+		if !allows(names, n.Name) {
+			continue
+		}
+		state, _ := n.state()
+		b.WriteString(record(oneLine,
+			"NodeName="+n.Name,
+			fmt.Sprintf("CPUAlloc=%d CPUEfctv=%d CPUTot=%[2]d", min(n.Busy, n.Slots), n.Slots),
+			"AvailableFeatures="+n.features(),
+			"Gres="+n.gres(),
+			"NodeHostName="+cmp.Or(n.Host, n.Name),
+			"RealMemory="+n.megabytes(),
+			"State="+strings.ToUpper(state),
+			"Partitions="+strings.Join(slices.DeleteFunc(c.partitions(), func(name string) bool { return !allows(n.Queues, name) }), ","),
+		))
+	}
+	return b.String()
+}
+
+// ShowConfig returns the output of "scontrol show config".
+func ShowConfig(now time.Time) string {
+	text := fmt.Sprintf("Configuration data as of %s\n", timeText(now, ""))
+	for _, setting := range [][2]any{
+		{"ClusterName", ClusterName}, {"MaxArraySize", task.MaxElements}, {"MinJobAge", fmt.Sprint(MinJobAge.Seconds(), " sec")}, {"SLURM_VERSION", Version},
+	} {
+		text += fmt.Sprintf("%-23s = %v\n", setting[0], setting[1])
+	}
+	return text
+}
+
+// ParseSettings parses the KEY=VALUE arguments of "scontrol update". The keys are in lower case.
+func ParseSettings(args []string) (map[string]string, error) {
+	settings := make(map[string]string)
+	for i := 0; i < len(args); i++ {
+		key, value, ok := strings.Cut(args[i], "=")
+		if !ok && i == 0 && len(args) > 1 { // as in "update job 42"
+			i, value = 1, args[1]
+		} else if !ok {
+			return nil, fmt.Errorf("Invalid input: %.40s: want KEY=VALUE", args[i])
+		}
+		settings[cmp.Or(Keyword(key, "jobid", "nodename"), strings.ToLower(key))] = value
+	}
+	return settings, nil
+}
+
+// JobEdit converts the settings of "scontrol update JobId=…" to an edit.
+func JobEdit(settings map[string]string, now time.Time) (e task.Edit, err error) {
+	var args []string
+	for key, value := range settings {
+		option := map[string]string{"timelimit": "time", "partition": "partition", "nice": "nice", "starttime": "begin"}[key]
+		if option != "" {
+			args = append(args, "--"+option+"="+value)
+		} else if key != "jobid" {
+			return e, fmt.Errorf("Update of this parameter is not supported: %.40s: mw can change TimeLimit, Partition, Nice and StartTime", key)
+		}
+	}
+	in, err := jobscript.ParseInvocation(args, func(string) (string, bool) { return "", false })
+	if err != nil {
+		return e, err
+	}
+	s, err := NewSubmission(in, jobscript.Script{Name: "edit", Text: []byte(":"), Interpreter: []string{"sh"}}, jobscript.Caller{Dir: "/"}, now)
+	if _, ok := settings["timelimit"]; ok {
+		e.Timeout = &s.Spec.Timeout
+	}
+	if _, ok := settings["partition"]; ok {
+		e.Queue = s.Spec.QueueName()
+	}
+	if _, ok := settings["nice"]; ok {
+		e.Priority = &s.Spec.Priority
+	}
+	if _, ok := settings["starttime"]; ok {
+		if e.At = s.Spec.At; e.At.IsZero() {
+			e.Delay = &s.Spec.Delay
+		}
+	}
+	return e, err
+}
