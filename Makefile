@@ -101,7 +101,7 @@ storm: ## inject FAULTS faults into three loaded servers and check the clients' 
 	go test -count=1 -v -timeout 90m -run 'TestStorm$$' ./zkserver/storm -storm.kazoo -storm.faults $(FAULTS) -storm.seed $(SEED)
 
 sim: ## simulate SEEDS ensembles under faults and print the failing seeds
-	go test -count=1 -v -timeout 24h -run 'TestEnsembleUnderFaults' ./zkserver/ensemble -sim.seeds $(SEEDS)
+	go test -count=1 -v -timeout 24h -run 'TestLongEnsembleUnderFaults' ./zkserver/ensemble -sim.seeds $(SEEDS)
 
 bench: build ## benchmark the queue against raw fork/exec, and the server against Apache ZooKeeper
 	@[ -x /usr/share/zookeeper/bin/zkServer.sh ] || apt-get install -y --no-install-recommends zookeeper default-jre-headless

@@ -28,7 +28,7 @@ const (
 	blockingCommand = "while test -e " + busyFile + "; do sleep 0.1; done; echo free"
 )
 
-func TestCrashedQueueResumes(t *testing.T) {
+func TestLongCrashedQueueResumes(t *testing.T) {
 	forEachRecording(t, []string{compat.Released}, testCrashedQueue)
 }
 

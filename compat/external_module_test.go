@@ -10,9 +10,9 @@ import (
 	"github.com/mwqueue/mw/compat"
 )
 
-// TestExternalModuleWorks runs the tests of the separate module in compat/program against the
+// TestLongExternalModuleWorks runs the tests of the separate module in compat/program against the
 // working tree. With -record, it runs them against the release, to prove that they pass there.
-func TestExternalModuleWorks(t *testing.T) {
+func TestLongExternalModuleWorks(t *testing.T) {
 	t.Parallel()
 	run := exec.Command("go", "test", "-count=1", "./...")
 	run.Dir, run.Env = "program", append(os.Environ(), "MW_PROGRAM="+current, "MW_ACCESS=none")

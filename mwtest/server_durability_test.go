@@ -14,11 +14,11 @@ import (
 	"github.com/mwqueue/mw/mwtest"
 )
 
-var kills = flag.Int("kills", 100, "number of times TestAcknowledgedCreatesSurviveKill kills the server")
+var kills = flag.Int("kills", 100, "number of times TestLongAcknowledgedCreatesSurviveKill kills the server")
 
 // The server is repeatedly killed with SIGKILL while clients create znodes. After the restarts,
 // every acknowledged znode exists exactly once.
-func TestAcknowledgedCreatesSurviveKill(t *testing.T) {
+func TestLongAcknowledgedCreatesSurviveKill(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes a minute; not tested: kill -9 of the server under load")
 	}

@@ -235,7 +235,7 @@ func TestDeposedLeadersExpiryIsIgnored(t *testing.T) {
 }
 
 // A passing simulation means something only if the simulation can detect bugs.
-func TestSimulationDetectsInjectedBugs(t *testing.T) {
+func TestLongSimulationDetectsInjectedBugs(t *testing.T) {
 	if testing.Short() {
 		t.Skip("not in short mode: it takes many seeds")
 	}

@@ -157,7 +157,7 @@ func (m *simMember) applyInjectedBug() {
 	}
 }
 
-func TestSimulationDetectsInjectedBugs(t *testing.T) {
+func TestLongSimulationDetectsInjectedBugs(t *testing.T) {
 	skipIfShort(t)
 	for name, p := range map[string]injectedBug{
 		"a skipped sync":                      lyingDisk,

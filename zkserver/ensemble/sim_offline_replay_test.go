@@ -17,7 +17,7 @@ import (
 
 // All members may stop at any moment. In any majority, replaying the most up-to-date log must yield
 // every acknowledged command.
-func TestReplayOfLatestLogHasAcknowledgedCommands(t *testing.T) {
+func TestLongReplayOfLatestLogHasAcknowledgedCommands(t *testing.T) {
 	skipIfShort(t)
 	for seed := range uint64(35) {
 		p := profileOf(seed)

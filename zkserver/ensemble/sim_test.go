@@ -287,7 +287,7 @@ func profileOf(seed uint64) profile {
 	return p
 }
 
-func TestEnsembleUnderFaults(t *testing.T) {
+func TestLongEnsembleUnderFaults(t *testing.T) {
 	switch {
 	case *simSeed != 0:
 		simulateSeeds(t, *simSeed, 1, zerolog.New(os.Stderr))
@@ -317,7 +317,7 @@ func simulateInSubprocess(t *testing.T, first, count uint64) {
 	if end, ok := t.Deadline(); ok {
 		left = max(time.Until(end)-time.Second, time.Second) // the child must time out first, or it would be orphaned
 	}
-	cmd := exec.CommandContext(t.Context(), self, "-test.run=^TestEnsembleUnderFaults$", "-test.v", "-sim.processes=1",
+	cmd := exec.CommandContext(t.Context(), self, "-test.run=^TestLongEnsembleUnderFaults$", "-test.v", "-sim.processes=1",
 		fmt.Sprint("-test.timeout=", left), fmt.Sprint("-sim.first=", first), fmt.Sprint("-sim.seeds=", count), fmt.Sprint("-sim.like=", *simLike))
 	out, err := cmd.CombinedOutput()
 	t.Logf("%s", bytes.TrimSpace(out))

@@ -10,7 +10,7 @@ import (
 )
 
 // Five servers start one by one, and the ensemble tolerates the loss of any two.
-func TestFiveServers(t *testing.T) {
+func TestLongFiveServers(t *testing.T) {
 	if testing.Short() {
 		t.Skip("not in short mode: real processes")
 	}

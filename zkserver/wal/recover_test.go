@@ -80,7 +80,7 @@ var damages = []struct {
 
 // Every byte of every file is corrupted in five ways. All entries were synced, so Open must either
 // recover them all or fail.
-func TestDamageNeverLosesSyncedEntries(t *testing.T) {
+func TestLongDamageNeverLosesSyncedEntries(t *testing.T) {
 	for _, stop := range []string{"closed", "killed"} {
 		t.Run(stop, func(t *testing.T) {
 			disk := waltest.New(1)
