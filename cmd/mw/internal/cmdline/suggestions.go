@@ -69,7 +69,7 @@ var CommandSuggestions = map[string]string{
 	"kill": "cancel", "stop": "cancel", "abort": "cancel", "scancel": "cancel", "qdel": "cancel", "atrm": "cancel",
 	"purge": "rm", "delete": "rm cancel", "remove": "rm cancel", "del": "rm cancel",
 	"show": "status", "info": "status", "output": "logs", "tail": "logs", "sattach": "logs", "rerun": "retry",
-	"sinfo": "workers", "nodes": "workers", "hosts": "workers", "schedule": "cron", "scrontab": "cron", "edit": "add",
+	"sinfo": "workers", "nodes": "workers", "hosts": "workers", "schedule": "cron", "scrontab": "cron",
 	"flock": "lock", "sem": "lock", "check": "doctor", "zkcli": "zk",
 	"init": "new", "create": "new add submit", "make": "issue", "revoke": "rotate", "auth": "access", "cert": "access",
 }

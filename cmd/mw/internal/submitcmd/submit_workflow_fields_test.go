@@ -56,6 +56,7 @@ func TestFlagsRoundTripThroughWorkflowFile(t *testing.T) {
 		{"--constraint", "a|b", "--exclusive", "--signal", "group:USR1@90", "--timeout", "1h", "true"},
 		{"--label", "a=b,c", "--label", "d=", "--webhook", "https://example.com/hook", "true"},
 		{"--each-from", "7", "echo {name}"},
+		{"--image", "python:3.12", "true"},
 		{"--unique", "u", "--in", "2h", "--at-most-once", "--handler", "resize", `{"width":100}`},
 		{"--input", "a,b", "--input", "c d", "--inherit-files", "true"},
 	} {
