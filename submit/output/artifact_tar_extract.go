@@ -2,6 +2,7 @@ package output
 
 import (
 	"archive/tar"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -146,14 +147,10 @@ func (s *saver) saveDir(f File) error {
 
 // saveFile writes one regular file. If overwriting is allowed, it writes a temporary file and
 // renames it.
+// saveFile writes to a temporary file first, so that a killed process leaves no partial file under
+// the final name. The temporary name is random, because several processes may share the directory.
 func (s *saver) saveFile(f File, data io.Reader) error {
-	name := f.Path
-	if s.overwrite {
-		// Use a fixed temporary name, because adding a suffix could exceed the maximum length of a
-		// file name.
-		name = path.Join(path.Dir(f.Path), ".mw-files")
-		_ = s.root.Remove(name)
-	}
+	name := path.Join(path.Dir(f.Path), ".mw-files-"+rand.Text()[:12])
 	to, err := s.root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -163,7 +160,12 @@ func (s *saver) saveFile(f File, data io.Reader) error {
 	if err == nil {
 		err = s.root.Chtimes(name, f.Modified, f.Modified)
 	}
-	if err == nil && name != f.Path {
+	if err == nil && !s.overwrite {
+		if _, statErr := s.root.Lstat(f.Path); statErr == nil {
+			err = &fs.PathError{Op: "save", Path: f.Path, Err: fs.ErrExist}
+		}
+	}
+	if err == nil {
 		err = s.root.Rename(name, f.Path)
 	}
 	if err != nil {

@@ -1,0 +1,40 @@
+package output
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// An action is an empty reader that calls a function when it is read.
+type action func()
+
+func (a action) Read([]byte) (int, error) { a(); return 0, io.EOF }
+
+// Several commands can fetch into one directory, and any of them can be killed.
+func TestConcurrentDownloadsShareADirectory(t *testing.T) {
+	for _, overwrite := range []bool{false, true} {
+		dir := t.TempDir()
+		save := func(name string, midway action) {
+			content := io.MultiReader(strings.NewReader(name), midway, strings.NewReader(name))
+			list := func(func(File) error) error { return nil }
+			read := func(each func(File, io.Reader) error) error { return each(File{Path: name, Mode: 0o644}, content) }
+			if err := SaveFiles(dir, overwrite, list, read, func(File, error) {}); err != nil {
+				t.Errorf("overwrite %v: save %s: %v", overwrite, name, err)
+			}
+		}
+		save("a", func() {
+			if _, err := os.Stat(filepath.Join(dir, "a")); err == nil {
+				t.Errorf("overwrite %v: a partial file has the final name", overwrite)
+			}
+			save("b", func() {})
+		})
+		for _, name := range []string{"a", "b"} {
+			if got, err := os.ReadFile(filepath.Join(dir, name)); string(got) != name+name {
+				t.Errorf("overwrite %v: %s has %q, %v", overwrite, name, got, err)
+			}
+		}
+	}
+}
