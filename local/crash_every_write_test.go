@@ -79,9 +79,8 @@ func TestLongCrashAtEveryWrite(t *testing.T) {
 // leaving it out.
 var uncoveredWrites = map[string]string{
 	"client create /locks": "package coordinator tests locks and groups under faults", "client delete /locks": "see /locks",
-	"master set /blobstore": "the blob store's znodes change no task", "master create /blobstore": "see /blobstore", "master delete /blobstore": "see /blobstore",
-	"master create /blobstore/*": "see /blobstore", "master delete /blobstore/*": "see /blobstore", "master set /blobstore/servers/*": "see /blobstore",
-	"client create /blobstore/pins": "see /blobstore", "master delete /blobstore/pins": "see /blobstore", "client set /blobstore/pins/*": "see /blobstore",
+	"master delete /blobstore/pins": "needs an hour; package internal/blobstore tests pins while masters crash",
+	"master create /blobstore/*":    "masters without a direct endpoint write no server record", "master delete /blobstore/*": "see /blobstore/*", "master set /blobstore/servers/*": "see /blobstore/*",
 	"client create /groups": "see /locks", "client delete /groups": "see /locks",
 	"master create /private-secrets": "idempotent writes that change no task, like those to /secrets", "master delete /private-secrets": "no operation deletes an owner's znode",
 	"master create /private-secrets/*": "see /private-secrets", "master delete /private-secrets/*": "see /private-secrets", "master set /private-secrets/*/*": "see /private-secrets",
@@ -113,6 +112,7 @@ func wrote(writes map[string]bool, kind, verb, znode string) bool {
 type scenario struct {
 	t      *testing.T
 	server *zktest.Server
+	dir    string
 	shell  *coordinator.Session // a session for manual edits, as with zkCli
 	wg     sync.WaitGroup       // counts running processes
 
@@ -129,10 +129,10 @@ func runScenario(t *testing.T, faults []fault) (writes []string) {
 		for range 2 {
 			d.keepRunning(ctx, "master", runMaster)
 		}
-		dir := t.TempDir()
+		d.dir = t.TempDir()
 		for _, name := range []string{"w1", "w2"} {
 			d.keepRunning(ctx, "worker", func(ctx context.Context, at coordinator.Config, exit func()) error {
-				return runWorker(ctx, at, exit, name, filepath.Join(dir, name))
+				return runWorker(ctx, at, exit, name, filepath.Join(d.dir, name))
 			})
 		}
 		var err error
@@ -143,8 +143,14 @@ func runScenario(t *testing.T, faults []fault) (writes []string) {
 		if err := d.shell.AwaitExists(ctx, task.KeysPath); err != nil {
 			t.Fatal(err)
 		}
-		for _, part := range scenarioSteps {
-			d.client(ctx, part.name, part.do)
+		// The blob store's step is independent of the others. To save time, only the step that can
+		// reach the first fault runs.
+		atStore := len(faults) > 0 && strings.Contains(faults[0].write, " /blobstore")
+		for i := 0; i < len(scenarioSteps) && !atStore; i++ {
+			d.client(ctx, scenarioSteps[i].name, scenarioSteps[i].do)
+		}
+		if atStore || len(faults) == 0 {
+			d.client(ctx, "the blob store is used", useBlobStore)
 		}
 		d.shell.Close()
 		shutdown()

@@ -33,31 +33,31 @@ func (c *Client) store() blob.Store { return c.blobs.Store(blobstore.ClientPatie
 
 // prepareInputs moves oversized fields of the specs to the blob store, and protects the specs'
 // inputs from garbage collection. It does not modify its argument.
-func (c *Client) prepareInputs(ctx context.Context, specs []task.Spec) (_ []task.Spec, err error) {
+func (c *Client) prepareInputs(ctx context.Context, specs []task.Spec) (_ []task.Spec, inputs *blobstore.Retention, err error) {
 	if slices.ContainsFunc(specs, isOversized) {
 		specs = slices.Clone(specs)
 		for i := range specs {
 			if specs[i], err = c.shrink(ctx, specs[i]); err != nil {
-				return nil, fmt.Errorf("submit: %w", err)
+				return nil, nil, fmt.Errorf("submit: %w", err)
 			}
 		}
 	}
-	if err := c.blobs.Retain(ctx, specs...); err != nil {
-		return nil, fmt.Errorf("submit: %w", err)
+	if inputs, err = c.blobs.Retain(ctx, specs...); err != nil {
+		return nil, nil, fmt.Errorf("submit: %w", err)
 	}
-	return specs, nil
+	return specs, inputs, nil
 }
 
 // prepareInput is like prepareInputs, for one spec.
-func (c *Client) prepareInput(ctx context.Context, spec task.Spec) (task.Spec, error) {
+func (c *Client) prepareInput(ctx context.Context, spec task.Spec) (task.Spec, *blobstore.Retention, error) {
 	if spec.Inputs == nil && spec.Workflow == nil && !isOversized(spec) {
-		return spec, nil
+		return spec, nil, nil
 	}
-	specs, err := c.prepareInputs(ctx, []task.Spec{spec})
+	specs, inputs, err := c.prepareInputs(ctx, []task.Spec{spec})
 	if err != nil {
-		return spec, err
+		return spec, nil, err
 	}
-	return specs[0], nil
+	return specs[0], inputs, nil
 }
 
 // maxSpecBytes leaves room for the fields that are added to a spec when it is submitted.
@@ -99,7 +99,7 @@ func (c *Client) shrink(ctx context.Context, s task.Spec) (task.Spec, error) {
 	if len(stdin) > task.MaxStdin {
 		ref, err := c.blobs.PutInput(ctx, stdin)
 		if in.Stdin, s.Stdin = string(ref), nil; err != nil {
-			return s, fmt.Errorf("upload stdin: %w", err)
+			return s, fmt.Errorf("upload stdin (%s): %w", blobstore.SizeText(ref.Size()), err)
 		}
 	}
 	if !hasOversizedArguments(s) {
@@ -111,7 +111,7 @@ func (c *Client) shrink(ctx context.Context, s task.Spec) (task.Spec, error) {
 	}
 	ref, err := c.blobs.PutInput(ctx, data)
 	if err != nil {
-		return s, fmt.Errorf("upload the arguments: %w", err)
+		return s, fmt.Errorf("upload the arguments (%s): %w", blobstore.SizeText(ref.Size()), err)
 	}
 	if in.Arguments, s.Payload = string(ref), nil; len(s.Argv) > 0 {
 		s.Argv = []string{s.Argv[0], "…"} // for listings

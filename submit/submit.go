@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/internal/webhook/outbox"
 	"github.com/mwqueue/mw/task"
@@ -35,7 +36,7 @@ func (c *Client) Submit(ctx context.Context, spec task.Spec) (*Handle, error) {
 // "other" parameter, if not nil, is the generation of /tasks that holds the existing task. If
 // /tasks has been recreated since, the error is [ErrGone].
 func (c *Client) submitInGeneration(ctx context.Context, spec task.Spec, other *generation) (*Handle, error) {
-	spec, err := c.prepareInput(ctx, spec)
+	spec, inputs, err := c.prepareInput(ctx, spec)
 	if err == nil {
 		spec, err = c.seal(ctx, spec, nil)
 	}
@@ -46,7 +47,7 @@ func (c *Client) submitInGeneration(ctx context.Context, spec task.Spec, other *
 	if err != nil {
 		return nil, err
 	}
-	sub := &submission{c: c, b: batches[0], requiredGen: other}
+	sub := &submission{c: c, b: batches[0], requiredGen: other, inputs: inputs}
 	handles, err := sub.retry(ctx, sub.try)
 	if err != nil {
 		return nil, err
@@ -75,7 +76,7 @@ func (c *Client) SubmitMany(ctx context.Context, specs []task.Spec) ([]*Handle, 
 // submitMany implements [Client.SubmitMany]. The "other" parameter has the same meaning as in
 // submitInGeneration.
 func (c *Client) submitMany(ctx context.Context, specs []task.Spec, other *generation) ([]*Handle, error) {
-	specs, err := c.prepareInputs(ctx, specs)
+	specs, inputs, err := c.prepareInputs(ctx, specs)
 	if err == nil {
 		specs, err = c.sealAll(ctx, c.owned(ctx, specs...))
 	}
@@ -106,7 +107,7 @@ func (c *Client) submitMany(ctx context.Context, specs []task.Spec, other *gener
 			if failed.Load() {
 				return nil // g.Wait returns the error of the failed batch
 			}
-			err := c.submitBatch(ctx, b, batchSpecs, batchHandles, other)
+			err := c.submitBatch(ctx, b, batchSpecs, batchHandles, other, inputs)
 			if err != nil {
 				failed.Store(true)
 			}
@@ -118,9 +119,9 @@ func (c *Client) submitMany(ctx context.Context, specs []task.Spec, other *gener
 
 // submitBatch submits the batch that was built from the given specs, and stores a handle for each
 // created task. It needs more than one transaction only if a limit on waiting tasks splits the batch.
-func (c *Client) submitBatch(ctx context.Context, b *batch, specs []task.Spec, handles []*Handle, other *generation) error {
+func (c *Client) submitBatch(ctx context.Context, b *batch, specs []task.Spec, handles []*Handle, other *generation, inputs *blobstore.Retention) error {
 	for {
-		sub := &submission{c: c, b: b, requiredGen: other, partial: true}
+		sub := &submission{c: c, b: b, requiredGen: other, partial: true, inputs: inputs}
 		created, err := sub.retry(ctx, sub.try)
 		n := copy(handles, created)
 		if specs, handles = specs[n:], handles[n:]; err != nil || len(specs) == 0 {
@@ -168,6 +169,8 @@ type submission struct {
 	c *Client
 	b *batch
 
+	inputs *blobstore.Retention // protects the inputs of the tasks; nil if they have none
+
 	partial bool // a limit on waiting tasks may shorten the batch
 
 	// The "lost" field is set if the reply to a create request was lost and the outcome is still
@@ -189,6 +192,9 @@ func (sub *submission) retry(ctx context.Context, try func(context.Context, *coo
 		s, err := c.sessions.Session(ctx)
 		if err == nil {
 			err = c.checkChroot(ctx, s)
+		}
+		if err == nil {
+			err = sub.inputs.Renew(ctx)
 		}
 		var ids []task.ID
 		if err != nil {

@@ -155,6 +155,7 @@ var accessTable = []struct {
 	// Only masters may change the store, because it receives the output of every task.
 	{blobstorePath, Access{Read: RoleViewer, Write: RoleMaster, Create: RoleMaster, Delete: RoleMaster}},
 	{blobstorePath + "/upload-key", Access{Read: RoleClient}},
+	{blobstorePath + "/uploaded", Access{Read: RoleViewer, Write: RoleClient}},
 	{blobstorePath + "/pins", Access{Read: RoleViewer, Create: RoleClient, Delete: RoleMaster}},
 	{blobstorePath + "/pins/*", Access{Read: RoleViewer, Write: RoleClient}},
 	{blobstorePath + "/*", Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},

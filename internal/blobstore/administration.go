@@ -35,6 +35,7 @@ func ensureZnodes(ctx context.Context, s *coordinator.Session, settings Settings
 		_, err := s.Multi(ctx,
 			coordinator.CreateOp(Path, encode(settings), coordinator.Persistent),
 			coordinator.CreateOp(uploadKeyPath, []byte(rand.Text()), coordinator.Persistent),
+			coordinator.CreateOp(uploadedPath, []byte("0"), coordinator.Persistent),
 			coordinator.CreateOp(serversPath, nil, coordinator.Persistent),
 			coordinator.CreateOp(pinsPath, nil, coordinator.Persistent))
 		if !errors.Is(err, coordinator.ErrNodeExists) && !errors.Is(err, coordinator.ErrUnknownOutcome) {

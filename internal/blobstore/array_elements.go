@@ -32,13 +32,15 @@ func (e Element) IsAfter(other Element) bool {
 
 // A Segment is a blob with records of elements that ran on one worker.
 type Segment struct {
-	Worker   string    `json:"worker"`
-	Elements []Element `json:"elements,omitempty"`
-
-	// Silent lists the elements that succeeded without output, as the position, the attempt number,
-	// the start in Unix microseconds, and the duration in microseconds.
-	Silent [][4]int64 `json:"silent,omitempty"`
+	Worker   string          `json:"worker"`
+	Elements []Element       `json:"elements,omitempty"`
+	Silent   []SilentElement `json:"silent,omitempty"`
 }
+
+// A SilentElement is the record of an element that succeeded without output. It holds the position,
+// the attempt number, the start in Unix microseconds, the duration in microseconds, the CPU time in
+// milliseconds, and the peak memory in bytes.
+type SilentElement [6]int64
 
 const (
 	// segmentBlock is the number of positions whose segments share a directory. It bounds the
@@ -164,7 +166,7 @@ func (r *ElementReader) readAhead(ctx context.Context, from int) error {
 		for _, e := range s.Silent {
 			started := time.UnixMicro(e[2]).UTC()
 			s.Elements = append(s.Elements, Element{int(e[0]), int(e[1]), task.Attempt{
-				Outcome: task.OutcomeDone, Started: started, Ended: started.Add(time.Duration(e[3]) * time.Microsecond),
+				Outcome: task.OutcomeDone, Started: started, Ended: started.Add(time.Duration(e[3]) * time.Microsecond), CPUMillis: e[4], PeakMemory: e[5],
 			}})
 		}
 		for _, e := range s.Elements {

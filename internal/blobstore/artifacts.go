@@ -6,26 +6,21 @@ import (
 	"io"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/task"
 )
 
 const tasksDir = "tasks"
 
-// TreeID identifies a cluster's znode tree, given the stat of /tasks. Task numbers start over in a
-// new tree.
-func TreeID(tasks coordinator.Stat) string {
-	return fmt.Sprintf("%x-%x", tasks.Czxid, tasks.Ctime.UnixMilli())
-}
-
-// TaskNamespace returns the namespace of a task's artifacts.
+// TaskNamespace returns the namespace of a task's artifacts. See [attempts.TreeID].
 func TaskNamespace(tree string, id task.ID) string { return tasksDir + "/" + tree + "/" + string(id) }
 
 // Namespace returns the namespace of a task's artifacts in the cluster's current tree.
 func (c *Client) Namespace(ctx context.Context, id task.ID) (namespace string, err error) {
 	err = c.withSession(ctx, func(s *coordinator.Session) error {
 		stat, _, err := s.Exists(ctx, task.TasksPath)
-		namespace = TaskNamespace(TreeID(stat), id)
+		namespace = TaskNamespace(attempts.TreeID(stat), id)
 		return err
 	})
 	return namespace, err

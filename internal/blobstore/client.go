@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -29,9 +28,7 @@ type Client struct {
 
 	hadStore atomic.Bool // the latest settings that Watch received have a store
 
-	mu       sync.Mutex // protects the fields below
-	uploaded int64      // the bytes that this client has stored since the time in measured
-	measured time.Time
+	uncounted uncounted
 }
 
 // A route is the way in which a process accesses a store: directly, or through one master.
@@ -76,22 +73,6 @@ func (c *Client) Watch(ctx context.Context, s *coordinator.Session) {
 func (c *Client) HasStore(ctx context.Context) bool {
 	settings, err := c.Settings(ctx)
 	return settings.URL != "" || err != nil && c.hadStore.Load()
-}
-
-// Admit returns [ErrNoStore] or [ErrOverBudget] unless the store accepts this many more bytes. It
-// counts the latest measured usage, plus this client's uploads since then.
-func (c *Client) Admit(ctx context.Context, size int64) error {
-	settings, err := c.Require(ctx)
-	if err != nil {
-		return err
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !settings.Measured.Equal(c.measured) {
-		c.uploaded, c.measured = 0, settings.Measured
-	}
-	settings.Bytes += c.uploaded
-	return settings.admit(size)
 }
 
 // Settings returns the store's settings. Their URL is empty if the cluster has no store.
@@ -235,9 +216,7 @@ const Concurrency = 8
 func (c *Client) Put(ctx context.Context, key string, size int64, r io.Reader) error {
 	err := c.do(ctx, func(b blob.Backend) error { return b.Put(ctx, key, size, r) })
 	if err == nil {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.uploaded += size
+		c.countUpload(ctx, size)
 	}
 	return err
 }

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/task"
 )
@@ -24,7 +25,7 @@ import (
 type collector struct {
 	s *coordinator.Session
 
-	// Specs never change, so each spec is read only once.
+	// The inputs of a spec never change, so each spec is read only once.
 	tree    string
 	scanned []task.Seq // sorted
 	roots   map[task.Seq][]Root
@@ -45,12 +46,13 @@ func (c *collector) runIfDue(ctx context.Context, store *openStore, force bool) 
 	if err != nil || before.root() != store.root || !force && before.Collect <= before.Collected && lock.Ctime.Sub(before.Measured) < collectInterval/2 {
 		return err
 	}
+	uploaded, _, _ := readUploaded(ctx, c.s) // after an error, uploads count twice until the next collection
 	usage, failure := c.collect(ctx, store.Backend, lock.Ctime)
 	_, err = update(ctx, c.s, func(s *Settings) bool {
 		if failure != nil {
 			s.Error = failure.Error()
 		} else if s.root() == store.root {
-			s.Usage = usage
+			s.Usage, s.Counted = usage, max(s.Counted, uploaded)
 		}
 		s.Collected = before.Collect
 		return true
@@ -211,7 +213,7 @@ func (c *collection) mark(ctx context.Context, roots []Root) error {
 	if len(c.inputs) == 0 {
 		return nil
 	}
-	var mu sync.Mutex // protects c.inputs and c.expanded
+	var mu sync.Mutex // protects c.inputs, c.expanded and c.usage
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(2) // a manifest can be large
 	for key := range manifests {
@@ -221,11 +223,14 @@ func (c *collection) mark(ctx context.Context, roots []Root) error {
 				return err
 			}
 			m, err := c.store.ReadManifest(ctx, key)
-			if err != nil && !errors.Is(err, blob.ErrMalformed) {
-				return err
-			}
 			mu.Lock()
 			defer mu.Unlock()
+			if errors.Is(err, blob.ErrMismatch) { // the manifest may list any blob of its namespace
+				maps.DeleteFunc(c.inputs, func(other string, _ int64) bool { return path.Dir(other) == path.Dir(key) })
+				c.usage.Error = fmt.Sprintf("the manifest %s is damaged, so no input in its directory was deleted; restore or delete the manifest", key)
+			} else if err != nil && !errors.Is(err, blob.ErrMalformed) {
+				return err
+			}
 			c.expanded[key] = true
 			for _, e := range m {
 				delete(c.inputs, blob.Key(path.Dir(key), e.Blob))
@@ -260,12 +265,26 @@ func (c *collection) markSchedules(ctx context.Context) error {
 	})
 }
 
+// markTasks marks the inputs and artifacts of the tasks in the queue.
+//
+// A workflow can be archived between the listing and the read of its spec. The history lacks its
+// plan, and the listing may lack the steps that the master created from that plan. A second listing
+// has those steps, unless they are in the history. Steps cannot be workflows, so two listings suffice.
 func (c *collection) markTasks(ctx context.Context) error {
+	vanished, err := c.markListedTasks(ctx)
+	if vanished && err == nil {
+		_, err = c.markListedTasks(ctx)
+	}
+	return err
+}
+
+// markListedTasks lists the tasks once, and reports whether a spec was gone before it could be read.
+func (c *collection) markListedTasks(ctx context.Context) (vanished bool, err error) {
 	names, stat, err := c.children(ctx, task.TasksPath)
 	if err != nil {
-		return err
+		return false, err
 	}
-	if tree := TreeID(stat); tree != c.tree {
+	if tree := attempts.TreeID(stat); tree != c.tree {
 		c.tree, c.scanned, c.roots = tree, nil, nil
 	}
 	var numbers []task.Seq
@@ -284,6 +303,7 @@ func (c *collection) markTasks(ctx context.Context) error {
 		}
 	}
 	if len(c.inputs) > 0 {
+		listed := len(numbers) + len(unread)
 		err = c.readChildren(ctx, task.TasksPath, unread, func(name string, got coordinator.Got) error {
 			n, _ := task.ParseSeq(name)
 			if found := rootsOf(got.Bytes); found != nil {
@@ -292,12 +312,13 @@ func (c *collection) markTasks(ctx context.Context) error {
 			numbers = append(numbers, n)
 			return nil
 		})
+		vanished = len(numbers) < listed
 	}
 	slices.Sort(numbers)
 	if c.scanned, c.roots = numbers, roots; err != nil {
-		return err
+		return false, err
 	}
-	return c.mark(ctx, slices.Concat(slices.Collect(maps.Values(roots))...))
+	return vanished, c.mark(ctx, slices.Concat(slices.Collect(maps.Values(roots))...))
 }
 
 func (c *collection) markHistory(ctx context.Context) error {

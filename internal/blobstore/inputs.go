@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -24,8 +23,13 @@ const inputsDir = "inputs"
 // ClientPatience is how long a client retries while the store is unavailable.
 const ClientPatience = 30 * time.Second
 
-// PinLifetime is how long a pin protects an input. A long upload must renew its pin.
-const PinLifetime = time.Hour
+const (
+	// PinLifetime is how long a pin protects an input.
+	PinLifetime = time.Hour
+
+	// PinRenewal is the interval at which a long upload or submit renews its pins.
+	PinRenewal = PinLifetime / 6
+)
 
 // maxPins bounds the memory that pins take on the servers.
 const maxPins = 200_000
@@ -90,12 +94,19 @@ func (c *Client) Pin(ctx context.Context, root Root) error {
 	if _, err := c.Require(ctx); err != nil {
 		return err
 	}
+	_, err := c.writePin(ctx, root, "", true)
+	return err
+}
+
+// writePin renews the pin whose name has the given suffix. If the pin does not exist, writePin
+// creates it only if create is true. It reports whether the pin exists afterward.
+func (c *Client) writePin(ctx context.Context, root Root, suffix string, create bool) (exists bool, err error) {
 	data := encode(root)
-	pin := pinsPath + "/" + shortHash(data)
-	return c.Store(ClientPatience).Retry(ctx, func() error {
+	pin := pinsPath + "/" + shortHash(data) + suffix
+	err = c.Store(ClientPatience).Retry(ctx, func() error {
 		return c.withSession(ctx, func(s *coordinator.Session) error {
 			for {
-				if _, err := s.Set(ctx, pin, data, coordinator.AnyVersion); !errors.Is(err, coordinator.ErrNoNode) {
+				if _, err := s.Set(ctx, pin, data, coordinator.AnyVersion); !create || !errors.Is(err, coordinator.ErrNoNode) {
 					return err
 				}
 				if stat, _, err := s.Exists(ctx, pinsPath); err != nil || stat.NumChildren >= maxPins {
@@ -107,6 +118,10 @@ func (c *Client) Pin(ctx context.Context, root Root) error {
 			}
 		})
 	})
+	if !create && errors.Is(err, coordinator.ErrNoNode) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // awaitSweep waits until the sweep that is in progress, if any, has ended.
@@ -156,35 +171,6 @@ func (c *Client) Missing(ctx context.Context, keys []string) (missing []string, 
 func errorOr(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
-	}
-	return err
-}
-
-// Retain pins the inputs of tasks that are about to be submitted, and checks that they exist. The
-// error wraps [blob.ErrNotFound] if an input is missing.
-func (c *Client) Retain(ctx context.Context, specs ...task.Spec) error {
-	if !slices.ContainsFunc(specs, func(s task.Spec) bool { return s.Inputs != nil || specRoots(s) != nil }) {
-		return nil
-	}
-	if _, err := c.Require(ctx); err != nil {
-		return err
-	}
-	var keys []string
-	seen := map[Root]bool{}
-	for _, spec := range specs {
-		for _, root := range specRoots(spec) {
-			if seen[root] {
-				continue
-			}
-			if err := c.Pin(ctx, root); err != nil {
-				return err
-			}
-			seen[root], keys = true, append(keys, root.Key)
-		}
-	}
-	missing, err := c.Missing(ctx, keys)
-	if err == nil && len(missing) > 0 {
-		err = fmt.Errorf("the input %s was %w; submit the task again with its files", blob.RefOf(missing[0]), blob.ErrNotFound)
 	}
 	return err
 }

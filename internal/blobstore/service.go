@@ -150,6 +150,7 @@ func (v *Service) answer(ctx context.Context, settings Settings) {
 	if refusal == nil {
 		_, refusal = openBackend(ctx, settings.root(), true)
 	}
+	uploaded, _, _ := readUploaded(ctx, v.s)
 	_, _ = update(ctx, v.s, func(s *Settings) bool { // Run calls answer again after an error
 		if s.Requested != settings.Requested {
 			return false
@@ -159,7 +160,7 @@ func (v *Service) answer(ctx context.Context, settings Settings) {
 			return true
 		}
 		if s.Default = false; s.Location != settings.Location {
-			s.Location, s.Usage = settings.Location, Usage{}
+			s.Location, s.Usage, s.Counted = settings.Location, Usage{}, uploaded
 		}
 		return true
 	})

@@ -30,13 +30,13 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/blob"
-	"github.com/mwqueue/mw/task"
 )
 
 // The znodes of the blob store.
 const (
 	Path          = "/blobstore"
 	uploadKeyPath = Path + "/upload-key"
+	uploadedPath  = Path + "/uploaded"
 	serversPath   = Path + "/servers"
 	pinsPath      = Path + "/pins"
 	collectorPath = Path + "/collector"
@@ -93,6 +93,9 @@ type Settings struct {
 	Default  bool   `json:"default,omitempty"` // the location comes from a master's configuration
 	Usage
 
+	// Counted is the value that the counter of uploaded bytes had before the usage was measured.
+	Counted int64 `json:"counted,omitempty"`
+
 	// A client sets Requested. The active master moves it to Location, or explains in Refused why
 	// it cannot use that location.
 	Requested Location `json:"requested,omitzero"`
@@ -113,13 +116,8 @@ type Usage struct {
 	Error    string    `json:"error,omitempty"` // why the collection failed
 }
 
-var (
-	// ErrNoStore reports that the cluster has no blob store.
-	ErrNoStore = errors.New(`the cluster has no blob store; an administrator can create one with "mw store set DIR"`)
-
-	// ErrOverBudget reports that an upload would exceed the store's budget.
-	ErrOverBudget = errors.New("the blob store's budget is used up")
-)
+// ErrNoStore reports that the cluster has no blob store.
+var ErrNoStore = errors.New(`the cluster has no blob store; an administrator can create one with "mw store set DIR"`)
 
 // parseSettings returns the zero Settings for data that mw did not write.
 func parseSettings(data []byte) (s Settings) {
@@ -127,25 +125,6 @@ func parseSettings(data []byte) (s Settings) {
 		return Settings{}
 	}
 	return s
-}
-
-// admit returns [ErrNoStore] or [ErrOverBudget] unless the store accepts this many more bytes.
-func (s Settings) admit(size int64) error {
-	switch {
-	case s.URL == "":
-		return ErrNoStore
-	case s.Budget > 0 && size > 0 && size > s.Budget-s.Bytes:
-		return fmt.Errorf(`%w: it holds %s of %s, and %s more are needed; remove old tasks with "mw rm", or raise the budget with "mw store set --budget"`,
-			ErrOverBudget, sizeText(s.Bytes), sizeText(s.Budget), sizeText(size))
-	}
-	return nil
-}
-
-func sizeText(n int64) string {
-	if n < 1<<10 {
-		return fmt.Sprintf("%d bytes", n)
-	}
-	return task.SizeText(n)
 }
 
 // root returns the location of the cluster's objects.

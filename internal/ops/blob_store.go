@@ -1,24 +1,19 @@
 package ops
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
-	"sync/atomic"
-	"time"
-
-	"golang.org/x/sync/errgroup"
+	"strings"
 
 	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/blobstore"
-	"github.com/mwqueue/mw/internal/inputs"
 	"github.com/mwqueue/mw/submit"
 )
 
-// Blobs manages the blob store, and transfers inputs and files. [Upload] combines the operations on
+// Blobs manages the blob store, and transfers inputs and files. An [Uploader] combines the operations on
 // inputs in the required order.
 type Blobs interface {
 	BlobStore(ctx context.Context) (StoreInfo, error)
@@ -69,7 +64,17 @@ func (d Direct) ConfigureStore(ctx context.Context, change blobstore.Change) (St
 	if change.Budget != nil && *change.Budget < 0 {
 		return StoreInfo{}, InvalidError("the budget must not be negative")
 	}
-	return newStoreInfo(d.Blobs().Configure(ctx, change))
+	settings, err := d.Blobs().Configure(ctx, change)
+	action, target, detail := "store set", "", ""
+	if l := change.Location; l != nil && l.URL == "" {
+		action = "store unset"
+	} else if l != nil {
+		target, detail = l.URL, l.Endpoint
+	}
+	if change.Budget != nil {
+		detail = strings.TrimSpace(detail + " budget " + blobstore.SizeText(*change.Budget))
+	}
+	return newStoreInfo(settings, d.audit(ctx, err, action, target, detail))
 }
 
 // CollectGarbage runs a garbage collection on a master, and waits for it.
@@ -125,91 +130,6 @@ func (d Direct) PutInput(ctx context.Context, ref blob.Ref, source blob.Source) 
 		return err
 	}
 	return d.Blobs().Store(blobstore.ClientPatience).Put(ctx, blobstore.InputKey(blobstore.NamespaceOf(ctx), ref), source)
-}
-
-// MaxMissingInputs is the number of blobs that one call of MissingInputs should check.
-const MaxMissingInputs = 1000
-
-// UploadProgress receives the progress of an [Upload]. Its functions must be safe for concurrent use.
-type UploadProgress struct {
-	Expect func(blobs int, bytes int64) // called before files are uploaded
-	Sent   func(bytes int)              // the number is negative when a transfer restarts
-}
-
-// Upload stores the parts of an input that the store lacks, and returns the input's namespace. The
-// input is then protected from garbage collection for an hour.
-func Upload(ctx context.Context, q Blobs, set inputs.Set, progress UploadProgress) (namespace string, err error) {
-	if namespace, err = q.PinInput(ctx, set.Root.Ref, set.IsManifest); err != nil {
-		return "", err
-	}
-	g, ctx := errgroup.WithContext(ctx)
-	uploaded := make(chan struct{})
-	g.Go(func() error {
-		defer close(uploaded)
-		if !set.IsManifest {
-			return uploadMissing(ctx, q, []inputs.Blob{set.Root}, progress)
-		}
-		// The manifest comes first, because it extends the pin to the files.
-		if err := uploadMissing(ctx, q, []inputs.Blob{set.Root}, UploadProgress{func(int, int64) {}, func(int) {}}); err != nil {
-			return err
-		}
-		return uploadMissing(ctx, q, set.Files, progress)
-	})
-	g.Go(func() error {
-		for {
-			select {
-			case <-uploaded:
-				return nil
-			case <-time.After(blobstore.PinLifetime / 6):
-			}
-			if _, err := q.PinInput(ctx, set.Root.Ref, set.IsManifest); err != nil {
-				return err
-			}
-		}
-	})
-	return namespace, g.Wait()
-}
-
-func uploadMissing(ctx context.Context, q Blobs, blobs []inputs.Blob, progress UploadProgress) error {
-	var missing []blob.Ref
-	byRef := make(map[blob.Ref]inputs.Blob)
-	for some := range slices.Chunk(blobs, MaxMissingInputs) {
-		refs, err := q.MissingInputs(ctx, views(some, func(b inputs.Blob) blob.Ref {
-			byRef[b.Ref] = b
-			return b.Ref
-		}))
-		if missing = append(missing, refs...); err != nil {
-			return err
-		}
-	}
-	progress.Expect(len(missing), totalSize(missing))
-	g, uploading := errgroup.WithContext(ctx)
-	g.SetLimit(blobstore.Concurrency)
-	for _, ref := range missing {
-		if b, ok := byRef[ref]; ok && uploading.Err() == nil {
-			g.Go(func() error { return uploadOne(uploading, q, b, progress.Sent) })
-		}
-	}
-	return cmp.Or(g.Wait(), context.Cause(ctx))
-}
-
-func uploadOne(ctx context.Context, q Blobs, b inputs.Blob, sent func(int)) error {
-	var count atomic.Int64
-	err := q.PutInput(ctx, b.Ref, func() (io.ReadCloser, error) {
-		sent(-int(count.Swap(0)))
-		r, err := b.Source()
-		return struct {
-			io.Reader
-			io.Closer
-		}{&blob.CountingReader{Context: ctx, Reader: r, Count: func(n int) { count.Add(int64(n)); sent(n) }}, r}, err
-	})
-	if errors.Is(err, blob.ErrMismatch) {
-		return fmt.Errorf("%s changed during the upload; submit the task again", b.Name)
-	}
-	if err != nil {
-		return fmt.Errorf("upload %s: %w", b.Name, err)
-	}
-	return nil
 }
 
 // ReadFiles passes the files of the attempt that r describes to the read function.

@@ -91,7 +91,7 @@ func (d Direct) Schedule(ctx context.Context, name string) (Schedule, error) {
 func (d Direct) PutSchedule(ctx context.Context, name string, s task.Schedule) (replaced *Schedule, err error) {
 	s = s.WithOwner(d.Caller(ctx).Owner(s.Owner()))
 	spec, _ := task.ParseSpec([]byte(s.Spec)) // SetSchedule rejects an invalid spec.
-	if err := d.Blobs().Retain(ctx, spec); err != nil {
+	if _, err := d.Blobs().Retain(ctx, spec); err != nil {
 		return nil, err
 	}
 	if s, err = d.SealSchedule(ctx, name, s); err != nil {

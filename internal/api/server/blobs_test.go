@@ -26,7 +26,9 @@ func TestInputsArePrivate(t *testing.T) {
 	manifest := blobOf(blob.Manifest{{Path: "file", Blob: secret.Ref, Perm: 0o644}}.Encode())
 	upload := func(q ops.Queue, files ...inputs.Blob) task.Spec {
 		set := inputs.Set{Root: manifest, IsManifest: true, Files: files}
-		namespace := must(ops.Upload(ctx, q, set, ops.UploadProgress{Expect: func(int, int64) {}, Sent: func(int) {}}))
+		uploader := ops.NewUploader(q)
+		defer uploader.Close()
+		namespace := must(uploader.Upload(ctx, set, ops.UploadProgress{Expect: func(int, int64) {}, Sent: func(int) {}}))
 		return task.Spec{Shell: "cat file | tee copy", Inputs: &task.Inputs{Namespace: namespace, Files: string(manifest.Ref)}}
 	}
 	own := upload(alice, secret)

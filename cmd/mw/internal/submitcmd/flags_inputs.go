@@ -78,9 +78,14 @@ func readInputs(c *cli.Context, spec *task.Spec) error {
 // An uploader uploads the inputs of one or more tasks.
 type uploader struct {
 	client  ops.Queue
+	blobs   *ops.Uploader
 	scanner inputs.Scanner
 	store   *ops.StoreInfo      // nil until the first input
 	stored  map[blob.Ref]string // the namespace of each input that has been uploaded
+}
+
+func newUploader(client ops.Queue) *uploader {
+	return &uploader{client: client, blobs: ops.NewUploader(client)}
 }
 
 // uploadInputs uploads the inputs of a single task, array or schedule, and refers to them in spec.
@@ -88,12 +93,15 @@ func uploadInputs(c *cli.Context, client ops.Queue, spec *task.Spec, e submit.El
 	if err := checkInheritance(c, *spec, nil); err != nil {
 		return err
 	}
-	return (&uploader{client: client}).upload(c, spec, e)
+	u := newUploader(client)
+	defer u.blobs.Close()
+	return u.upload(c, spec, e)
 }
 
 // uploadInputs uploads the inputs of the workflow's steps, and refers to them in its plan.
 func (w *workflowFile) uploadInputs(c *cli.Context, client ops.Queue) error {
-	u := &uploader{client: client}
+	u := newUploader(client)
+	defer u.blobs.Close()
 	for i, t := range w.tasks {
 		step := &w.spec.Workflow.Plan[i]
 		err := checkInheritance(t.flags, step.Spec, step.After)
@@ -260,7 +268,11 @@ func (u *uploader) uploadPaths(c *cli.Context, in *task.Inputs, paths []string, 
 		return "", cmdline.Usagef(c, "--input: %v", err)
 	case renamed != "":
 		name, _ := inputs.Destination(renamed)
-		console.Notef("%s is not a relative path below the current directory, so the task receives it as %s", renamed, name)
+		advice := ""
+		if given := c.StringSlice("input"); slices.Contains(in.ElementPaths, "{}") && !slices.Contains(given, renamed) {
+			advice = "; in the command, refer to it as {/}"
+		}
+		console.Notef("%s is not a relative path below the current directory, so the task receives it as %s%s", renamed, name, advice)
 	}
 	return u.uploadSet(c.Context, in, set)
 }
@@ -271,7 +283,7 @@ func (u *uploader) uploadSet(ctx context.Context, in *task.Inputs, set inputs.Se
 	}
 	bar, files, size := console.ShowTransfer("uploading"), 0, int64(0)
 	defer bar.Hide()
-	in.Namespace, err = ops.Upload(ctx, u.client, set, ops.UploadProgress{Sent: bar.Add, Expect: func(n int, bytes int64) {
+	in.Namespace, err = u.blobs.Upload(ctx, set, ops.UploadProgress{Sent: bar.Add, Expect: func(n int, bytes int64) {
 		files, size = n, bytes
 		bar.Expect(bytes)
 	}})
@@ -320,7 +332,8 @@ func (u *uploader) uploadStdin(ctx context.Context, in *task.Inputs, prefix []by
 }
 
 // maxPipedStdin limits a stdin that must be copied to a temporary file, because a pipe can be endless.
-const maxPipedStdin = 1 << 30
+// Tests lower it.
+var maxPipedStdin int64 = 1 << 30
 
 // A spoolWriter writes a temporary file, and fails before the file's disk is full.
 type spoolWriter struct {
