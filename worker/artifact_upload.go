@@ -81,7 +81,15 @@ func (u upload) add(ctx context.Context, source blob.Source) (blob.Ref, error) {
 	return ref, err
 }
 
-// uploadContext returns a context that outlives live by the attempt's grace period.
+func (u upload) size() (bytes int64) {
+	for ref := range u {
+		bytes += ref.Size()
+	}
+	return bytes
+}
+
+// uploadContext returns a context that outlives live by the attempt's grace period. At the worker's
+// time limit, it instead lasts for most of the time that the worker has left.
 func (w *Worker) uploadContext(live context.Context, a *attempt) (ctx context.Context, cancel func()) {
 	grace := w.grace(a)
 	if live.Err() != nil {
@@ -89,7 +97,7 @@ func (w *Worker) uploadContext(live context.Context, a *attempt) (ctx context.Co
 	}
 	ctx, end := context.WithCancelCause(context.WithoutCancel(live))
 	stop := context.AfterFunc(live, func() {
-		_ = ctxtime.Sleep(ctx, grace)
+		_ = ctxtime.Sleep(ctx, w.lifetime.uploadTime(grace))
 		end(context.Cause(live))
 	})
 	return ctx, func() { stop(); end(nil) }
@@ -103,8 +111,14 @@ func (w *Worker) storeArtifacts(live context.Context, a *attempt, r *task.Attemp
 	defer a.showTransfer("uploading " + what + " to the blob store")()
 	blobs, namespace := make(upload), blobstore.TaskNamespace(a.tree, a.task)
 	err := collect(ctx, blobs)
-	for began, warned := time.Now(), false; err == nil; {
-		err = w.blobs.putAll(ctx, namespace, blobs)
+	for began, admitted, warned := time.Now(), false, false; err == nil; {
+		if !admitted { // a second check would count the finished part of the upload twice
+			err = w.blobs.Admit(ctx, blobs.size())
+			admitted = err == nil
+		}
+		if admitted {
+			err = w.blobs.putAll(ctx, namespace, blobs)
+		}
 		if _, unreadable := errors.AsType[*blob.SourceError](err); err == nil || unreadable || ctx.Err() != nil ||
 			errors.Is(err, blobstore.ErrNoStore) || errors.Is(err, blobstore.ErrOverBudget) ||
 			r.Outcome != task.OutcomeDone && time.Since(began) > failedUploadTime {
@@ -127,6 +141,9 @@ func (w *Worker) storeArtifacts(live context.Context, a *attempt, r *task.Attemp
 	if ctx.Err() != nil && r.Outcome == task.OutcomeDone {
 		r.Outcome = outcomeOf(context.Cause(ctx))
 	}
+	if errors.Is(err, blobstore.ErrOverBudget) {
+		what += " (" + blobstore.SizeText(blobs.size()) + ")"
+	}
 	if !errors.Is(err, blobstore.ErrNoStore) {
 		r.Warning = strings.TrimPrefix(fmt.Sprintf("%s; %s not uploaded: %.500s", r.Warning, what, err), "; ")
 	}
@@ -137,13 +154,6 @@ func (w *Worker) storeArtifacts(live context.Context, a *attempt, r *task.Attemp
 const uploadPatience = 3 * time.Second
 
 func (b *blobAccess) putAll(ctx context.Context, namespace string, blobs upload) error {
-	var size int64
-	for ref := range blobs {
-		size += ref.Size()
-	}
-	if err := b.Admit(ctx, size); err != nil {
-		return err
-	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(blobstore.Concurrency)
 	for ref, source := range blobs {

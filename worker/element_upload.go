@@ -16,8 +16,8 @@ import (
 )
 
 // The records of array elements are uploaded before the elements are reported. The exception is an
-// element that succeeded without output. Its record holds only times, so it is uploaded in the
-// background, and an unavailable store does not delay such an array.
+// element without inputs that succeeded without output. Its record holds only times, so it is uploaded
+// in the background, and an unavailable store does not delay such an array.
 
 // A segmentKey identifies the records that can share a segment.
 type segmentKey struct{ namespace, instance string }
@@ -27,7 +27,7 @@ type silentElements struct {
 	added chan struct{} // capacity 1
 
 	mu      sync.Mutex // protects the fields below
-	pending map[segmentKey][][4]int64
+	pending map[segmentKey][]blobstore.SilentElement
 	count   int
 }
 
@@ -39,14 +39,14 @@ const (
 	maxSilent = 200_000
 )
 
-func (s *silentElements) add(key segmentKey, records [][4]int64) {
+func (s *silentElements) add(key segmentKey, records []blobstore.SilentElement) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(records) == 0 || s.count > maxSilent {
 		return
 	}
 	if s.pending == nil {
-		s.pending = make(map[segmentKey][][4]int64)
+		s.pending = make(map[segmentKey][]blobstore.SilentElement)
 	}
 	s.pending[key], s.count = append(s.pending[key], records...), s.count+len(records)
 	select {
@@ -55,7 +55,7 @@ func (s *silentElements) add(key segmentKey, records [][4]int64) {
 	}
 }
 
-func (s *silentElements) take() (pending map[segmentKey][][4]int64) {
+func (s *silentElements) take() (pending map[segmentKey][]blobstore.SilentElement) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	pending, s.pending, s.count = s.pending, nil, 0
@@ -74,7 +74,7 @@ func (b *blobAccess) uploadElements(ctx context.Context, finished map[*turns.Tur
 		s := segments[key]
 		for _, e := range elements {
 			if e.Record == nil {
-				s.Silent = append(s.Silent, [4]int64{int64(e.Position), int64(e.Number), e.Started.UnixMicro(), e.Took.Microseconds()})
+				s.Silent = append(s.Silent, blobstore.SilentElement{int64(e.Position), int64(e.Number), e.Started.UnixMicro(), e.Took.Microseconds(), e.CPUMillis, e.PeakMemory})
 				continue
 			}
 			r := *e.Record

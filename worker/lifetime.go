@@ -111,6 +111,15 @@ func (l *lifetime) capGrace(grace time.Duration) time.Duration {
 	return min(grace, l.maxGrace)
 }
 
+// uploadTime returns how long one upload of a stopped attempt may take. After the deadline, a quarter
+// of the remaining time is reserved for the attempt's next upload and its report.
+func (l *lifetime) uploadTime(normal time.Duration) time.Duration {
+	if l.deadline.IsZero() || time.Now().Before(l.deadline) {
+		return normal
+	}
+	return time.Until(l.exitBy) * 3 / 4
+}
+
 // stopTimeout returns how long a stopping worker waits for its attempts. At the time limit, uploads
 // get all the remaining time.
 func (l *lifetime) stopTimeout(cause error, normal time.Duration) time.Duration {
