@@ -80,7 +80,7 @@ lint: ## run gofmt, vet, staticcheck and go mod tidy
 	go tool staticcheck ./...
 	go mod tidy -diff
 
-interop: build ## test against Apache ZooKeeper, its clients and Chromium; installs missing programs with apt-get
+interop: build ## test against Apache ZooKeeper, its clients, Chromium and an S3 server; installs missing programs
 	$(FAST_COMPILE) MW_INTEROP=1 go test $(DEFAULT_GOGC) -count=1 -vet=off -p 2 -parallel 4 -timeout 10m -run 'Interop' \
 		$$(grep -rl '^func TestInterop' --include=*_test.go $(SLOWEST) . | xargs -n1 dirname)
 

@@ -155,7 +155,7 @@ func (w *Worker) runElement(next turns.Element, u *attempt, values *turns.Values
 		CPUMillis: r.CPUMillis, PeakMemory: r.PeakMemory,
 	}}
 	// An element with inputs always has a record, which is in the blob store before the element is
-	// reported. Readers can then tell that it left no files, even if this worker dies immediately.
+	// reported. The record shows that it left no files, even if this worker dies immediately.
 	if status != task.StatusDone || a.spec.Inputs != nil || r.StdoutBytes+r.StderrBytes+int64(r.Files) > 0 || len(r.Result)+r.ResultBytes+len(r.Error)+len(r.Warning) > 0 {
 		end.Record = &r
 	}

@@ -66,6 +66,9 @@ func scripts(dir string) testscript.Params {
 			env.Setenv("TMPDIR", env.WorkDir)
 			env.Setenv("TMP", env.WorkDir)
 			env.Setenv("GORACE", "atexit_sleep_ms=0") // otherwise the race detector delays each exit by a second
+			for name, value := range testenv.NoCloudCredentials() {
+				env.Setenv(name, value)
+			}
 			return nil
 		},
 		Condition: func(name string) (bool, error) {

@@ -22,6 +22,8 @@ const marker = "TESTENV_RESET"
 //     processes would inherit that, and a test that sends them the signal would fail.
 //   - MW_ variables, which configure the developer's own cluster. MW_INTEROP, MW_KEEP_LOGS and
 //     MW_TEST_* configure the tests and are kept.
+//   - AWS_ and MINIO_ variables. The S3 client gets no credentials file and no instance role either,
+//     so a test neither uses the developer's account nor contacts a cloud's metadata service.
 //   - The user name. MW_USER is set to an invalid name, so that tasks have no owner.
 //   - The umask.
 //
@@ -34,9 +36,12 @@ func Reset() {
 	for _, entry := range os.Environ() {
 		name, _, _ := strings.Cut(entry, "=")
 		forTests := name == "MW_INTEROP" || name == "MW_KEEP_LOGS" || strings.HasPrefix(name, "MW_TEST_")
-		if strings.HasPrefix(name, "MW_") && !forTests {
+		if strings.HasPrefix(name, "MW_") && !forTests || strings.HasPrefix(name, "AWS_") || strings.HasPrefix(name, "MINIO_") {
 			os.Unsetenv(name)
 		}
+	}
+	for name, value := range NoCloudCredentials() {
+		os.Setenv(name, value)
 	}
 	os.Setenv("MW_USER", "-")
 	syscall.Umask(0o022)
@@ -48,6 +53,12 @@ func Reset() {
 	for _, sig := range ignoredSignals() {
 		signal.Notify(discard, sig)
 	}
+}
+
+// NoCloudCredentials returns the variables that limit the S3 client to keys from the environment. A
+// test that builds a process's environment from scratch must add them.
+func NoCloudCredentials() map[string]string {
+	return map[string]string{"AWS_EC2_METADATA_DISABLED": "true", "AWS_SHARED_CREDENTIALS_FILE": os.DevNull, "AWS_CONFIG_FILE": os.DevNull}
 }
 
 // startedByGoTest reports whether the first argument is a flag of package testing. A test binary
