@@ -23,7 +23,7 @@ func TestInteropBlobStore(t *testing.T) {
 	reference.Install(t, "/usr/sbin/tc", "iproute2")
 	reference.Install(t, "/usr/bin/time", "time")
 	env, timeout := append(os.Environ(), "RCLONE="+testenv.Rclone(t)), "240"
-	scenarios := []string{"convert", "large_input", "kills"}
+	scenarios := []string{"convert", "large_input", "shared_input", "kills"}
 	if *fullBlobs {
 		scenarios = append(scenarios, "time_limit")
 		env, timeout = append(env, "FILES=500", "LARGE=2147483648", "ELEMENTS=1000", "KILLS="+everyKill()), "900"

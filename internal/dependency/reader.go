@@ -50,7 +50,7 @@ type Reader struct {
 	Servers  []string // the addresses of ZooKeeper
 	Blobs    *blobstore.Client
 	Patience time.Duration // how long to wait for an unavailable blob store
-	Tree     string        // see [blobstore.TreeID]
+	Tree     string        // see [attempts.TreeID]
 
 	numbers *array.Range // the element numbers that [Reader.Counterparts] reads
 }

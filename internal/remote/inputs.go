@@ -12,6 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/dependency"
@@ -106,7 +107,7 @@ func (w *Worker) readSharedInputs(ctx context.Context, j *job, ahead int) (*shar
 }
 
 func (w *Worker) dependencyReader() dependency.Reader {
-	return dependency.Reader{Tasks: w.s, Session: w.s, Retries: &w.retries, Servers: w.servers, Blobs: w.blobs, Patience: storePatience, Tree: blobstore.TreeID(w.tasks)}
+	return dependency.Reader{Tasks: w.s, Session: w.s, Retries: &w.retries, Servers: w.servers, Blobs: w.blobs, Patience: storePatience, Tree: attempts.TreeID(w.tasks)}
 }
 
 // readResult fills r with at most about limit bytes. It returns false for a dependency that does not exist and

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/task"
@@ -108,7 +109,7 @@ func (w *Worker) attachBlobs(ctx context.Context, j *job, r *task.Attempt, stdou
 }
 
 func (w *Worker) namespace(j *job) string {
-	return blobstore.TaskNamespace(blobstore.TreeID(w.tasks), j.id())
+	return blobstore.TaskNamespace(attempts.TreeID(w.tasks), j.id())
 }
 
 // upload stores the blobs of reports, and then the records of their array elements.
@@ -141,7 +142,7 @@ func (w *Worker) uploadElements(ctx context.Context, reports []*report) error {
 	for _, r := range reports {
 		a := *r.record
 		if r.status == task.StatusDone && a.StdoutBytes+a.StderrBytes == 0 && len(a.Result)+a.ResultBytes+len(a.Error) == 0 {
-			segment.Silent = append(segment.Silent, [4]int64{int64(r.position), int64(r.attempt), a.Started.UnixMicro(), a.Ended.Sub(a.Started).Microseconds()})
+			segment.Silent = append(segment.Silent, blobstore.SilentElement{int64(r.position), int64(r.attempt), a.Started.UnixMicro(), a.Ended.Sub(a.Started).Microseconds()})
 			continue
 		}
 		a.Worker, a.Artifacts.Namespace = "", "" // Readers restore these fields.

@@ -1,4 +1,4 @@
-# Passes $LARGE bytes as an input and as an artifact, and shares one input among $ELEMENTS elements.
+# Passes $LARGE bytes as an input and as an artifact, within a memory limit.
 limit=$((100 * 1000 * 1000 / 1024)) # in KiB
 on me "truncate -s $LARGE large; head -c 1000000 /dev/urandom | dd of=large conv=notrunc status=none"
 
@@ -22,14 +22,3 @@ for process in /proc/[0-9]*; do
 	checked=$((checked + 1))
 done
 [ $checked -ge 6 ] || fail "found $checked processes, want a server, a master, two workers and their guards"
-
-size=4000000
-on me "head -c $size /dev/urandom > shared"
-declare -A earlier=([w1]=$(received w1) [w2]=$(received w2))
-on me "mw submit --array 1-$ELEMENTS --input shared 'wc -c < shared'" | grep -cx $size | grep -x $ELEMENTS > /dev/null
-for name in w1 w2; do
-	bytes=$(($(received $name) - earlier[$name]))
-	echo "$name received $bytes bytes for an input of $size bytes and $ELEMENTS elements"
-	[ $bytes -ge $size ]
-	[ $bytes -lt $((2 * size)) ]
-done
