@@ -196,6 +196,29 @@ func ExampleKey() {
 	// true false
 }
 
+// A debounced submit replaces the waiting task, so only the last arguments run.
+func ExampleDebounce() {
+	var reindex = mw.Define[string, mw.None]("reindex", mw.Debounce("reindex", time.Minute, time.Hour))
+	first, _ := reindex.Submit(ctx, client, "draft")
+	last, err := reindex.Submit(ctx, client, "final")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	_, err = first.Wait(ctx)
+	replaced, _ := errors.AsType[*mw.TaskError](err)
+	fmt.Println(replaced.Status, replaced.Message == "replaced by "+last.ID())
+
+	// Successor never replaces a task. It returns the waiting task, or queues one behind the running task.
+	var backup = mw.Define[string, mw.None]("backup", mw.Successor("backup"))
+	_, _ = backup.Submit(ctx, client, "/home")
+	again, err := backup.Submit(ctx, client, "/home")
+	fmt.Println(again.Found(), err)
+	// Output:
+	// cancelled true
+	// true <nil>
+}
+
 // A waiting task can be changed, and keeps its ID.
 func ExampleTask_Edit() {
 	var remind = mw.Define[string, mw.None]("remind")

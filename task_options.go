@@ -97,11 +97,31 @@ func In(d time.Duration) Option {
 //
 // The repeated submit must have the same arguments and options; otherwise its error wraps
 // [ErrKeyUsed]. All kinds share one key space.
-func Key(key string) Option { return Spec(func(s *task.Spec) { s.Key, s.Unique = key, false }) }
+func Key(key string) Option {
+	return Spec(func(s *task.Spec) { s.Key, s.Unique, s.Debounce = key, false, nil })
+}
 
 // Unique is like [Key], but the key is released when the task finishes. At most one unfinished task
 // has the key at any time. A task has only one key, so the last Key or Unique option wins.
-func Unique(key string) Option { return Spec(func(s *task.Spec) { s.Key, s.Unique = key, true }) }
+func Unique(key string) Option {
+	return Spec(func(s *task.Spec) { s.Key, s.Unique, s.Debounce = key, true, nil })
+}
+
+// Debounce is like [Unique], but the new task replaces a waiting task with the key, which ends as
+// [Cancelled]. The task starts after the given delay, and after a running task with the key has finished.
+// Repeated submits postpone the start by at most maxDelay in total; 0 means no limit.
+func Debounce(key string, delay, maxDelay time.Duration) Option {
+	return Spec(func(s *task.Spec) {
+		s.Key, s.Unique, s.At, s.Delay = key, true, time.Time{}, task.Duration(delay)
+		s.Debounce = &task.Debounce{Replace: true, MaxDelay: task.Duration(maxDelay)}
+	})
+}
+
+// Successor is like [Unique], but if the task with the key is running, Submit queues one successor behind it.
+// The returned task therefore always starts after the submit.
+func Successor(key string) Option {
+	return Spec(func(s *task.Spec) { s.Key, s.Unique, s.Debounce = key, true, &task.Debounce{} })
+}
 
 // Spec modifies the task's [task.Spec] directly. Use it for settings that have no option of their
 // own, such as resource requirements and dependencies.

@@ -3,8 +3,10 @@ package local_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
+	"github.com/mwqueue/mw/internal/keylimit"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -21,4 +23,40 @@ func editWaitingTask(ctx context.Context, _ *scenario, c *submit.Client) error {
 		return err
 	}
 	return expectStatus(ctx, h, task.StatusDone)
+}
+
+// replaceWaitingTask submits a debounced task that cannot start, and replaces it.
+func replaceWaitingTask(ctx context.Context, _ *scenario, c *submit.Client) error {
+	spec := task.Spec{Key: "debounced", Unique: true, Debounce: &task.Debounce{Replace: true}, Handler: "succeed", Delay: task.Duration(48 * time.Hour)}
+	first, err := c.Submit(ctx, spec)
+	if err != nil {
+		return err
+	}
+	spec.Delay = task.Duration(time.Second)
+	second, err := c.Submit(ctx, spec)
+	if err != nil {
+		return err
+	}
+	return errors.Join(expectStatus(ctx, first, task.StatusCancelled), expectStatus(ctx, second, task.StatusDone))
+}
+
+// rateLimitPerKey runs two tasks with the same key, and waits until the record of their starts is deleted.
+func rateLimitPerKey(ctx context.Context, d *scenario, c *submit.Client) error {
+	const window = 20 * time.Second
+	if err := c.SetLimit(ctx, "tenant:*", task.Limit{Starts: 1, Per: task.Duration(window)}); err != nil {
+		return err
+	}
+	spec, began := task.Spec{Handler: "succeed", Needs: task.Amounts{"tenant:a": 1}}, time.Now()
+	if err := errors.Join(submitAndExpect(ctx, c, spec, task.StatusDone), submitAndExpect(ctx, c, spec, task.StatusDone)); err != nil {
+		return err
+	}
+	if took := time.Since(began); took < window {
+		return fmt.Errorf("two tasks started within %s", took)
+	}
+	for records := range d.shell.FollowChildren(ctx, keylimit.StartsPath) {
+		if len(records.Names) == 0 {
+			break
+		}
+	}
+	return ctx.Err()
 }

@@ -50,6 +50,7 @@ type leader struct {
 	departures departures
 	backlog    *backlogPublisher
 	health     healthPublisher
+	keyJournal *keyJournal
 }
 
 // A writeResult is the result of a multi or of a history operation.
@@ -75,6 +76,7 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 		arrays:  make(map[board.Unit]arrayWatch),
 
 		departures: make(departures),
+		keyJournal: newKeyJournal(c.s, term, log),
 		health:     healthPublisher{c.s, term, log, make(chan map[string][]byte, 1)},
 	}
 	began := time.Now()
@@ -90,6 +92,7 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 	c.wg.Go(newCronRunner(c.s, term, log).run)
 	c.wg.Go(l.health.run)
 	c.wg.Go(func() { outbox.Send(c.s, term, log) })
+	c.wg.Go(l.keyJournal.run)
 	c.wg.Go(func() { expireLeases(c.s, term, log) })
 	c.reader = reader{s: c.s, term: term, keys: keeper, retries: l.writer.retries, log: log}
 	log.Info().Int("unread", c.b.Counts().Unexamined).Int("workers", len(c.b.Workers())).Dur("took", time.Since(began)).Msg("elected")
@@ -244,6 +247,7 @@ func (l *leader) applyResult(w writeResult) error {
 	} else {
 		l.writing--
 	}
+	l.keyJournal.noteStarts(w.outcomes)
 	now := time.Now()
 	for i, o := range w.outcomes {
 		l.b.MoveEnded(o.Move, o.Result)
@@ -390,6 +394,10 @@ func (l *leader) takeOver() error {
 	if err != nil {
 		return err
 	}
+	keyStarts, err := l.keyJournal.read(ctx)
+	if err != nil {
+		return err
+	}
 	l.b.Tick(time.Now())
 	l.b.RootListed(task.AssignPath, stat.Czxid)
 	l.b.RootListed(task.WorkersPath, wstat.Czxid)
@@ -404,6 +412,7 @@ func (l *leader) takeOver() error {
 	l.b.TakeNews()
 	l.b.Lead(service, l.term.Record().Knew)
 	starts(l.b)
+	l.b.KeyStartsRead(keyStarts)
 	quarantines(l.b)
 	return nil
 }

@@ -61,7 +61,7 @@ func (t *counters) countEvent(n board.News) {
 // for an array, because the metrics count its elements; see [counters.countElements].
 func endingOf(m board.Move) task.Status {
 	switch m.Kind {
-	case board.Cancel, board.CancelLost:
+	case board.Cancel, board.CancelLost, board.Replace:
 		return task.StatusCancelled
 	case board.Skip:
 		return task.StatusSkipped

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/keylimit"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/master/keys"
 	"github.com/mwqueue/mw/task"
@@ -212,7 +213,7 @@ func parseTask(got coordinator.Got) (board.Answer, task.Spec) {
 	}
 	a := board.Answer{Inline: task.InlineSpec(data), Bytes: len(data), Submitted: stat.Ctime}
 	spec, err := task.ParseSpec(data)
-	if err == nil && (len(spec.Requires)+len(spec.After) > 0 || spec.Array != nil) {
+	if err == nil && (len(spec.Requires)+len(spec.After) > 0 || spec.Array != nil || spec.Debounce != nil || keylimit.Find(spec.Needs) != "") {
 		err = spec.Validate()
 	}
 	if err == nil { // an invalid spec is left empty; the worker reports the error

@@ -79,6 +79,7 @@ func (w writer) execute(ctx context.Context, moves []board.Move) (out []board.Ou
 			if !w.createDeathsRoot(ctx, refusal.Err) {
 				w.deaths = nil // recovery must not depend on the records
 			}
+		case refused && refusal.Index < len(b.origins) && b.origins[refusal.Index].purpose == recordKeyStarts && w.createKeyStartsRoot(ctx, refusal.Err):
 		case refused && refusal.Index < len(b.origins):
 			i, result := b.blame(refusal)
 			if path := refusal.Op.Path(); hasChildren(moves[i], refusal) && !slices.Contains(emptied, path) {
@@ -201,6 +202,7 @@ const (
 	recordDeath
 	other
 	writeSpec
+	recordKeyStarts
 )
 
 // blame maps a rejected operation to its move and to the result of that move.
@@ -238,6 +240,7 @@ func (w writer) batch(moves []board.Move, hooks *hooks, now time.Time) *batch {
 		b.add(i, createHook, hooks.ops(m.Unit)...)
 	}
 	b.addStarts(moves)
+	b.addKeyStarts(moves)
 	return b
 }
 
@@ -310,6 +313,8 @@ func (w writer) add(b *batch, i int, m board.Move, now time.Time) {
 		record := *m.Record
 		record.Ended = now
 		b.add(i, other, createOp(task.AttemptPath(id, m.Attempt), record.Encode()), statusOp(id, m.Status))
+	case board.Replace:
+		b.add(i, other, attemptOp(m, task.OutcomeCancelled, now), statusOp(id, task.StatusCancelled))
 	case board.Skip:
 		b.add(i, other, attemptOp(m, task.OutcomeSkipped, now), statusOp(id, task.StatusSkipped))
 	case board.Refuse:

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/backlog"
 	"github.com/mwqueue/mw/internal/bulk"
 	"github.com/mwqueue/mw/task"
 )
@@ -22,15 +23,18 @@ var ErrStarted = errors.New("the task has already started")
 // The callback receives a nil error only if the task's next attempt uses the new settings. Otherwise
 // the error wraps [ErrStarted], [ErrFinal] or [ErrNoTask], or explains why the edit does not fit the
 // task. An array with running elements accepts only a new priority. A workflow accepts only a new start
-// time. EditMany returns an error that wraps [ErrNotUnderstood] if the master is too old.
+// time. EditMany returns an error that wraps [ErrNotUnderstood] if the master is too old, and
+// [ErrFull] if the new queue has no room for the tasks.
 func (c *Client) EditMany(ctx context.Context, ids []task.ID, e task.Edit, answered func(task.ID, error)) error {
 	if err := e.Validate(); err != nil {
 		return fmt.Errorf("submit: %w", err)
 	}
 	b := bulkCall{c: c, control: task.ControlEdit, answered: answered}
 	err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
-		b.gen, err = c.index.currentGeneration(ctx, s)
-		return err
+		if b.gen, err = c.index.currentGeneration(ctx, s); err != nil || e.Queue == "" {
+			return err
+		}
+		return c.checkRoomIn(ctx, s, e.Queue, ids)
 	})
 	if err != nil {
 		return fmt.Errorf("submit: edit: %w", err)
@@ -57,6 +61,31 @@ func (c *Client) EditMany(ctx context.Context, ids []task.ID, e task.Edit, answe
 		}
 	}
 	return err
+}
+
+// checkRoomIn returns a [FullError] if moving the tasks to a queue would exceed its limits on waiting tasks.
+func (c *Client) checkRoomIn(ctx context.Context, s *coordinator.Session, queue string, ids []task.ID) error {
+	record, err := c.readBacklog(ctx, s)
+	entry, isLimited := record.Find(backlog.Scope{Kind: backlog.KindQueue, Name: queue})
+	if err != nil || !isLimited {
+		return err
+	}
+	var moved backlog.Usage
+	for some := range slices.Chunk(ids, maxScan) {
+		tasks, err := readTasks(ctx, s, some, nil)
+		if err != nil {
+			return err
+		}
+		for _, t := range tasks {
+			if t.Ended.IsZero() && t.Spec.QueueName() != queue {
+				moved = moved.Plus(backlog.Usage{Tasks: 1, Bytes: backlogTask(&t.Spec, len(t.Spec.Encode())).Bytes})
+			}
+		}
+		if moved.Tasks > 0 && entry.Used.Plus(moved).Exceeds(entry.Limit) {
+			return newFullError(&backlog.Refusal{Entry: entry, Wanted: moved})
+		}
+	}
+	return nil
 }
 
 // awaitEdit waits for one edit request, and reports the outcome for each of its targets. It reads the

@@ -47,7 +47,12 @@ func (sub *submission) findKeys(ctx context.Context, s *coordinator.Session) ([]
 		}
 	}
 	tasks, v, err := sub.tasksWithKeys(ctx, s)
-	if err == nil {
+	if err == nil && sub.b.debounced != nil {
+		var joins bool
+		if joins, v, err = sub.follow(ctx, s, v, tasks[sub.b.keys[0]].id); !joins {
+			clear(tasks)
+		}
+	} else if err == nil {
 		v, err = sub.dropExpired(ctx, s, v, tasks)
 	}
 	if err != nil {
@@ -226,6 +231,9 @@ func (sub *submission) findLost(ctx context.Context, s *coordinator.Session) ([]
 	}
 	if err := sub.c.index.dropSnapshot(ctx, s, lost); err != nil {
 		return nil, fmt.Errorf("submit: check whether an unconfirmed submit created the task: %w", err)
+	}
+	if sub.b.debounced != nil {
+		return sub.findLostDebounced(ctx, s)
 	}
 	if sub.b.hasKeyNodes() {
 		if ids, known, err := sub.findLostByKeys(ctx, s); err != nil || known {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/keylimit"
 	"github.com/mwqueue/mw/internal/retries/lookup"
 	"github.com/mwqueue/mw/task"
 )
@@ -282,7 +283,7 @@ func (o *Outlook) readUnfinished(ctx context.Context, s *coordinator.Session, re
 
 // readLimitsOf sets o.Limits to the cluster-wide limits that the task consumes.
 func (m *masterClient) readLimitsOf(ctx context.Context, s *coordinator.Session, o *Outlook) (err error) {
-	names := slices.Sorted(maps.Keys(o.Task.Spec.Needs))
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(o.Task.Spec.Needs)), keylimit.IsKeyed)
 	var counted bool
 	o.Limits, counted, err = m.readLimits(ctx, s, names)
 	for i := range o.Limits {
@@ -290,13 +291,13 @@ func (m *masterClient) readLimitsOf(ctx context.Context, s *coordinator.Session,
 			o.Limits[i].Used = -1
 		}
 	}
-	return err
+	return cmp.Or(err, m.readKeyLimit(ctx, s, o))
 }
 
 // demand returns the task's per-worker resource requirements, without cluster-wide limits.
 func (o *Outlook) demand() task.Demand {
 	own, _ := o.Task.Spec.Demand().Part(func(name string) bool {
-		return slices.ContainsFunc(o.Limits, func(l task.LimitState) bool { return l.Name == name })
+		return keylimit.IsKeyed(name) || slices.ContainsFunc(o.Limits, func(l task.LimitState) bool { return l.Name == name })
 	})
 	return own
 }

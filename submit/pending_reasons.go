@@ -87,6 +87,7 @@ func (o *Outlook) Reasons(now time.Time) (reasons []Reason) {
 	if len(full) > 0 {
 		full = append(full, o.fairShareReasons()...)
 	}
+	reasons = append(reasons, o.missingKeyLimitReasons()...)
 	for _, l := range o.Limits {
 		text := limitText(l, o.Task.ID, o.Task.Spec.Needs[l.Name], now)
 		add(text != "", Limited, text)

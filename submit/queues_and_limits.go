@@ -215,7 +215,8 @@ func (m *masterClient) readLimits(ctx context.Context, s *coordinator.Session, n
 // [ErrNotUnderstood] if the master does not support limits.
 func (c *Client) SetLimit(ctx context.Context, name string, l task.Limit) error {
 	return c.changeLimit(ctx, "set", name, func(s *coordinator.Session, path string) error {
-		if _, err := c.checkMasterSupports(ctx, s, limitCapabilities); err != nil {
+		capabilities := task.Spec{Needs: task.Amounts{name: 1}}.WithRequires().Requires
+		if _, err := c.checkMasterSupports(ctx, s, capabilities); err != nil {
 			return err
 		}
 		old, stat, err := s.Get(ctx, path)
@@ -255,9 +256,6 @@ func (c *Client) RemoveLimit(ctx context.Context, name string) error {
 		return err
 	})
 }
-
-// limitCapabilities lists the capabilities that a master needs to enforce limits.
-var limitCapabilities = task.Spec{Needs: task.Amounts{"any": 1}}.WithRequires().Requires
 
 // errLimitChanged reports that another client changed the limit after it was read.
 var errLimitChanged = errors.New("submit: the limit was changed concurrently")

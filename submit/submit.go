@@ -234,7 +234,7 @@ func (sub *submission) handles(s *coordinator.Session, ids []task.ID) []*Handle 
 
 // retryable reports whether a submit should be retried after err.
 func retryable(err error) bool {
-	return isTransient(err) || errors.Is(err, errStaleSnapshot) || errors.Is(err, errNumberTaken) ||
+	return isTransient(err) || errors.Is(err, errStaleSnapshot) || errors.Is(err, errNumberTaken) || errors.Is(err, errLongSeries) ||
 		errors.Is(err, coordinator.ErrUnknownOutcome) && !errors.Is(err, errDeleted)
 }
 

@@ -44,6 +44,8 @@ type batch struct {
 
 	submitID string // random ID of this submit, stored in the key znodes; see [task.Key]
 
+	debounced *task.Spec // the spec of the batch's only task, if that task is debounced
+
 	skips      []int // sequence numbers to skip before each task; empty if there are none
 	collisions int   // number of sequence number collisions so far
 
@@ -89,14 +91,14 @@ func newBatches(specs []task.Spec) ([]*batch, error) {
 			return nil, fmt.Errorf("submit: %w", err)
 		}
 		data := spec.Encode()
-		op := coordinator.CreateOp(task.PathPrefix, data, coordinator.Sequential)
-		if spec.Array != nil || spec.Workflow != nil || spec.AwaitsItems() {
-			op = op.WithAccess(spec.Access())
-		}
-		if n := len(batches); n == 0 || batches[n-1].full(op) {
+		op := createTaskOp(&spec, data)
+		if n := len(batches); n == 0 || batches[n-1].full(op) || spec.Debounce != nil {
 			batches = append(batches, new(batch))
 		}
 		b := batches[len(batches)-1]
+		if spec.Debounce != nil {
+			b.debounced = new(spec)
+		}
 		b.keys = append(b.keys, spec.Key)
 		b.isCallerKey = append(b.isCallerKey, keyed)
 		b.specs = append(b.specs, data)
@@ -117,12 +119,21 @@ func newBatches(specs []task.Spec) ([]*batch, error) {
 	return batches, nil
 }
 
+// createTaskOp returns the operation that creates a task, given its spec and the spec's encoding.
+func createTaskOp(spec *task.Spec, data []byte) coordinator.Op {
+	op := coordinator.CreateOp(task.PathPrefix, data, coordinator.Sequential)
+	if spec.Array != nil || spec.Workflow != nil {
+		return op.WithAccess(spec.Access())
+	}
+	return op
+}
+
 // mayLackNode reports whether a task can hold the idempotency key without a key znode, even if
 // /tasks records that all keys are indexed.
 func mayLackNode(key string) bool { return task.IsPlainUUID(key) || !task.HasKeyNode(key) }
 
 func (b *batch) full(next coordinator.Op) bool {
-	return len(b.ops) >= batchTasks || b.bytes+next.Size() > batchBytes
+	return b.debounced != nil || len(b.ops) >= batchTasks || b.bytes+next.Size() > batchBytes
 }
 
 // multi returns the transaction that creates the batch's tasks. Normally, the first operation

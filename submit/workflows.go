@@ -53,7 +53,7 @@ func (c *Client) SubmitWorkflow(ctx context.Context, spec task.Spec, reused ...t
 	case needsNoObject(spec) && (errors.Is(err, ErrNotUnderstood) || isUsed && c.isStartRequest(ctx, used.Task)):
 		steps, err = c.SubmitTogether(ctx, t.key, t.members)
 		return nil, steps, err
-	case isUsed && spec.Unique:
+	case isUsed && spec.Unique && spec.Debounce == nil:
 		if _, unfinished := c.Handle(used.Task).Result(ctx); errors.Is(unfinished, ErrNotEnded) {
 			return &Handle{c: c, id: used.Task, joined: true}, nil, nil
 		}
@@ -84,7 +84,7 @@ func membersOf(w *task.Workflow, labels map[string]string) []Member {
 // withoutPlan returns the spec that a client stores for a workflow whose steps it creates.
 func withoutPlan(spec task.Spec) (task.Spec, error) {
 	w := *spec.Workflow
-	if spec.Key != "" && !spec.Unique {
+	if spec.Key != "" && (!spec.Unique || spec.Debounce != nil) {
 		sum := sha256.New()
 		for _, step := range w.Plan {
 			elements, err := Elements{step.Values, workflow.Ranges(step.Chosen)}.digest()

@@ -11,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/internal/backlog"
 	"github.com/mwqueue/mw/internal/bulk"
 	"github.com/mwqueue/mw/internal/deaths"
+	"github.com/mwqueue/mw/internal/keylimit"
 	"github.com/mwqueue/mw/internal/lease"
 	"github.com/mwqueue/mw/internal/owners"
 	"github.com/mwqueue/mw/internal/secret"
@@ -105,6 +106,8 @@ var accessTable = []struct {
 
 	{LimitsPath, Access{Read: RoleViewer, Write: RoleMaster, Create: RoleClient, Delete: RoleClient}},
 	{LimitPath("*"), Access{Read: RoleViewer, Write: RoleClient}},
+	{keylimit.StartsPath, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
+	{keylimit.StartsPath + "/*", Access{Read: RoleViewer}},
 	{owners.Path, Access{Read: RoleViewer, Create: RoleClient, Delete: RoleClient}},
 	{owners.Path + "/*", Access{Read: RoleViewer, Write: RoleClient}},
 	{SchedulesPath, Access{Read: RoleViewer, Write: RoleClient, Create: RoleClient, Delete: RoleClient}},

@@ -236,6 +236,9 @@ func (s Step) validate(w *Workflow) error {
 	if spec.Control != "" || spec.Workflow != nil {
 		return errors.New("task: spec: a step must be a command or a handler")
 	}
+	if spec.Debounce != nil {
+		return errors.New("task: spec: a step cannot be debounced: set debounce or successor on the whole workflow")
+	}
 	shape := cmp.Or(spec.Array, &Array{})
 	next := 0
 	for _, r := range s.Chosen {

@@ -37,6 +37,8 @@ type Workflow struct {
 	Params map[string]Text        `json:"params,omitempty" doc:"Environment variables for all tasks and hooks."`
 	Tasks  map[string]TaskRequest `json:"tasks"`
 
+	Debouncing
+
 	After     List   `json:"after,omitempty" doc:"Start after these tasks have succeeded: IDs, key=K or name=NAME."`
 	OnFailure string `json:"on-failure,omitempty" doc:"A command line that is submitted if the workflow fails."`
 	OnSuccess string `json:"on-success,omitempty" doc:"A command line that is submitted if the workflow succeeds."`
@@ -47,7 +49,7 @@ type Workflow struct {
 
 // Options returns the settings of the whole workflow, as a task with a placeholder handler.
 func (w Workflow) Options() TaskRequest {
-	return TaskRequest{Handler: "workflow", Name: w.Name, Key: w.Key, Unique: w.Unique, Env: w.Params, After: w.After, OnFailure: w.OnFailure, OnSuccess: w.OnSuccess,
+	return TaskRequest{Handler: "workflow", Name: w.Name, Key: w.Key, Unique: w.Unique, Debouncing: w.Debouncing, Env: w.Params, After: w.After, OnFailure: w.OnFailure, OnSuccess: w.OnSuccess,
 		Label: w.Label, Webhook: w.Webhook}
 }
 

@@ -46,6 +46,8 @@ type TaskRequest struct {
 	KeyFor *Duration `json:"key-for,omitempty" doc:"How long the key stays in use after the task finishes. Default: until the task leaves the history."`
 	Unique string    `json:"unique,omitempty" doc:"An idempotency key that is in use only while the task is unfinished."`
 
+	Debouncing
+
 	After       List `json:"after,omitempty" doc:"Start after these tasks have succeeded: IDs, key=K, name=NAME, or tasks of the same workflow."`
 	AfterAny    List `json:"after-any,omitempty" doc:"Start after these tasks have finished, whatever their outcome."`
 	AfterFailed List `json:"after-failed,omitempty" doc:"Start after these tasks have failed."`
@@ -106,7 +108,7 @@ func (r TaskRequest) Spec() (spec task.Spec, elements submit.Elements, err error
 	if r.Queue != task.DefaultQueue {
 		spec.Queue = r.Queue
 	}
-	if err = cmp.Or(r.readRun(&spec), r.readKey(&spec), r.readNeeds(&spec), r.readBackoff(&spec)); err == nil {
+	if err = cmp.Or(r.readRun(&spec), r.readKey(&spec), r.readDebounce(&spec), r.readNeeds(&spec), r.readBackoff(&spec)); err == nil {
 		elements, err = r.readArray(&spec)
 	}
 	if err == nil {

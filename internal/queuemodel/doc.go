@@ -10,6 +10,9 @@
 //	operations_test.go   the operations; add new ones to its table
 //	checks_test.go       the checks after each operation and at the end of a seed
 //
+// workflow_model_test.go has a separate model of workflows and resume. edit_debounce_model_test.go has a
+// model of edits, debounce and limits per key.
+//
 // A seed fixes the random choices, but not the order of goroutines. A failure prints the operations
 // of its seed.
 //

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/internal/keylimit"
 	"github.com/mwqueue/mw/internal/lease"
 	"github.com/mwqueue/mw/master/arrays"
 	"github.com/mwqueue/mw/task"
@@ -39,7 +40,7 @@ func (p *planner) assignElements(u Unit, r *record, i int) {
 		a.dirty = true
 		return
 	}
-	most := c.maxStarts()
+	most := min(c.maxStarts(), b.keys.maxStarts(u, c))
 	if p.capacities[i].isTrial(c) {
 		most = min(most, 1)
 	} else if slices.Contains(p.capacities[i].reg.Knows, lease.Remote) {
@@ -117,6 +118,7 @@ func (b *Board) rangeRead(q Question, r *record, a Answer, isLatest bool) {
 	default:
 		if id, ok := b.classes.intern(a.Spec); ok {
 			b.units.markRead(r, id)
+			b.keys.hold(q.Unit, b.keys.get(keylimit.Find(a.Spec.Needs)))
 		}
 		r.deaths = uint16(min(a.Assignment.Lost, b.unrunnable.maxLost))
 		if _, has := w.assigned[q.Unit]; has && !w.alive {

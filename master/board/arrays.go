@@ -40,6 +40,7 @@ type activeArray struct {
 	*arrays.Array // the element states; nil if they must be read
 
 	generation   uint32    // incremented by each read of the element states
+	hasBegun     bool      // some element has been assigned or has finished
 	beingRead    bool      // a read is queued or in flight
 	isEdited     bool      // the spec was edited during that read
 	parkedUntil  time.Time // no read starts before this time
@@ -110,6 +111,7 @@ func (t *arrayTable) reset() {
 			continue
 		}
 		r.question, r.urgent, r.readAt, r.failures, r.logged, r.state = 0, false, 0, 0, false, assigned
+		r.class = unread // the array may have been edited since it was read
 		t.units.addToCounts(r, 1)
 	}
 	for seq, a := range t.byTask {
@@ -117,7 +119,7 @@ func (t *arrayTable) reset() {
 			delete(t.byTask, seq)
 			continue
 		}
-		*a = activeArray{ranges: a.ranges, dirty: true}
+		*a = activeArray{ranges: a.ranges, dirty: true, hasBegun: true}
 	}
 }
 

@@ -19,6 +19,7 @@ func (b *Board) Moves(cost int) []Move {
 		p.capacities = b.workers.capacities(b.quarantine.emptying)
 		b.owners.countSlots(p.capacities)
 		b.ready.depthFirst = b.workers.anyLending()
+		b.ready.countFreeSlots(p.capacities)
 	}
 	if len(b.limits.byName) > 0 {
 		b.limits.recount(b.classes.all, b.workers.hasUnknownUsage())
@@ -26,6 +27,7 @@ func (b *Board) Moves(cost int) []Move {
 	}
 	p.executeDirectives()
 	p.executeBulk()
+	p.executeReplacements()
 	p.advanceArrays()
 	p.endManaged()
 	p.recoverLost()
@@ -88,6 +90,10 @@ func (p *planner) assignWaiting() {
 			return
 		}
 		c, u := s.candidates[0], s.candidates[0].units.first()
+		if !b.ready.keyAdmits(u, c.class) { // another class has exhausted the key in this round
+			s.candidates = b.ready.reorder(s.candidates)
+			continue
+		}
 		if c.priority <= 0 && anyUnread && oldestUnread.compare(u) < 0 && !s.overtakesUnread(c, b.ready.unread()) {
 			return
 		}
@@ -177,6 +183,7 @@ func (p *planner) bind(m *Move, i, deaths int) {
 		m.Waited = int64(b.units.waited(m.Unit.whole()) / time.Second)
 	}
 	b.limits.acquire(m, of)
+	b.keys.acquire(m, of)
 	if c.reg.Marks {
 		m.Lost = deaths
 	}

@@ -52,6 +52,7 @@ func (b *Board) assignmentFound(w *worker, u Unit) {
 	}
 	r.holders++
 	b.workers.countAssigned(w, r, 1)
+	b.keys.hold(u, b.units.key(u))
 	w.seenAlive = true // a worker that has an assignment must have been alive once
 	if r.isPending() || r.state == unresolved || r.state == directive || r.state == parked {
 		b.units.setState(r, assigned)
@@ -131,6 +132,7 @@ func (b *Board) assignmentReappeared(q Question, r *record) {
 	}
 	w.assigned[q.Unit] = assignment{stage: created}
 	r.holders++
+	b.keys.hold(q.Unit, b.units.key(q.Unit))
 	b.units.setState(r, assigned)
 	b.reads.verifyAssignment(w, q.Unit)
 	if !w.alive {
@@ -168,6 +170,9 @@ func (b *Board) removeAssignment(w *worker, u Unit) *record {
 		if r.holders == 0 && r.listing != b.units.listing && r.isFinal() {
 			b.remove(u, r) // the task is also absent from the latest listing of /tasks
 		}
+	}
+	if r == nil || r.holders == 0 {
+		b.keys.release(u)
 	}
 	if u.IsRange() && r != nil && r.holders == 0 && r.state != moving {
 		b.removeRange(u, r)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/internal/keylimit"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -19,6 +20,7 @@ type limitTable struct {
 	listed        []string // the latest listing of /limits
 	zxid          int64    // zxid of that listing
 	movesInFlight int      // rate-limited moves in flight; later rounds plan no more of them until all have completed
+	usageUnknown  bool     // the spec of some assigned unit has yet to be read
 }
 
 // A limit is one cluster-wide limit. It is a rate limit if its Starts field is positive, and a
@@ -35,6 +37,8 @@ type limit struct {
 	reserved limitReservation
 	recent   []startBucket // starts within the window, oldest first
 	inFlight int64         // starts whose writes are not confirmed yet
+
+	keys int // the entries of the keyTable to which the limit applies
 }
 
 // A startBucket counts the starts at one point in time.
@@ -63,6 +67,7 @@ func (b *Board) LimitsListed(names []string, zxid int64) {
 		if !slices.Contains(names, name) {
 			delete(t.byName, name)
 			b.limitsChanged()
+			b.keys.limitChanged(name)
 		}
 	}
 }
@@ -71,23 +76,27 @@ func (b *Board) LimitsListed(names []string, zxid int64) {
 func (b *Board) LimitSet(name string, settings task.Limit, zxid int64) {
 	t := &b.limits
 	l := t.byName[name]
-	if l == nil {
+	isNew := l == nil
+	if isNew {
 		if zxid <= t.zxid && !slices.Contains(t.listed, name) || task.CheckLimit(name) != nil {
 			return // the limit has been deleted since zxid, or its name is invalid
 		}
 		l = &limit{name: name}
 		t.byName[name] = l
-		b.limitsChanged()
 	}
 	if zxid < l.zxid {
 		return
 	}
+	old := l.Limit
+	l.Limit, l.zxid = settings, zxid
 	// Switching between a rate limit and a concurrency limit changes which workers are eligible;
 	// see class.holdsLimit.
-	if (settings.Starts == 0) != (l.Starts == 0) {
+	if isNew || (settings.Starts == 0) != (old.Starts == 0) {
 		b.limitsChanged()
 	}
-	l.Limit, l.zxid = settings, zxid
+	if isNew || settings != old {
+		b.keys.limitChanged(name)
+	}
 }
 
 // limitsChanged re-evaluates all classes after a limit was added, was removed or changed its kind.
@@ -99,7 +108,7 @@ func (b *Board) limitsChanged() {
 // reset clears everything except the limits' settings. All limits then appear unused until the next
 // round counts their usage. That allows waiting units to be read in advance.
 func (t *limitTable) reset() {
-	t.movesInFlight = 0
+	t.movesInFlight, t.usageUnknown = 0, false
 	for _, l := range t.byName {
 		l.left, l.reserved, l.recent, l.inFlight = l.Most+l.Starts, limitReservation{}, nil, 0
 	}
@@ -107,10 +116,14 @@ func (t *limitTable) reset() {
 
 // splitDemand divides a class's demand into claims on limits and the demand on the worker.
 func (t *limitTable) splitDemand(c *class) {
-	own, taken := c.fullDemand.Part(func(name string) bool { return t.byName[name] != nil })
+	own, taken := c.fullDemand.Part(func(name string) bool { return t.byName[name] != nil || keylimit.IsKeyed(name) })
 	c.demand, c.claims = own, nil
 	for name, n := range taken {
-		c.claims = append(c.claims, claim{limit: t.byName[name], n: n})
+		if keylimit.IsKeyed(name) {
+			c.keyed = t.keyClaimOf(name, n)
+		} else {
+			c.claims = append(c.claims, claim{limit: t.byName[name], n: n})
+		}
 	}
 }
 
@@ -139,7 +152,7 @@ func (c *class) acquireLimits(n int64) {
 
 // holdsLimit reports whether units of the class hold part of a concurrency limit while they run.
 func (c *class) holdsLimit() bool {
-	return slices.ContainsFunc(c.claims, func(k claim) bool { return k.Starts == 0 })
+	return c.keyed.holds || slices.ContainsFunc(c.claims, func(k claim) bool { return k.Starts == 0 })
 }
 
 // maxStarts returns how many elements of the class the rate limits allow to start. It is at least 1.
@@ -156,6 +169,7 @@ func (c *class) maxStarts() int {
 // recount computes the available amount of each limit at the start of a round. While the demand of
 // any assigned unit is unknown, all concurrency limits are treated as exhausted.
 func (t *limitTable) recount(classes []*class, usageUnknown bool) {
+	t.usageUnknown = usageUnknown
 	for _, l := range t.byName {
 		if l.left = l.Most; l.Starts > 0 {
 			l.left = t.startsLeft(l)
@@ -380,7 +394,12 @@ func (l *limit) reserveFor(c candidate, clock *clock) {
 // Limits returns the state of all cluster-wide limits, sorted by name.
 func (b *Board) Limits() []task.LimitState {
 	states, now := []task.LimitState{}, b.clock.elapsed()
+	keyUsage := b.keys.usage()
 	for _, l := range b.limits.byName {
+		if keylimit.IsKeyed(l.name) {
+			states = append(states, b.keys.limitState(l, keyUsage))
+			continue
+		}
 		s := task.LimitState{Name: l.name, Limit: l.Limit}
 		if l.reserved.class != nil {
 			s.Kept, s.KeptFor = l.reserved.n, l.reserved.unit.ID()
@@ -412,11 +431,16 @@ func (t *workerTable) usersOf(l *limit) (used int64, by []task.ID) {
 			}
 		}
 	}
+	return used, listUsers(units)
+}
+
+// listUsers returns the IDs of the oldest units.
+func listUsers(units []Unit) (by []task.ID) {
 	slices.SortFunc(units, Unit.compare)
 	for _, u := range slices.Compact(units) {
 		if len(by) < maxListedUsers {
 			by = append(by, u.ID())
 		}
 	}
-	return used, by
+	return by
 }

@@ -34,6 +34,7 @@
 //	fair_share.go               queueTable    task queues and their shares
 //	owners.go                   ownerTable    owners, their usage and their limits
 //	concurrency_rate_limits.go  limitTable    cluster-wide concurrency and rate limits
+//	key_limits.go               keyTable      limits per key; key_turns.go lets the keys take turns
 //	workers.go                  workerTable   workers, their assignments and their capacity
 //	read_scheduling.go          readQueue     pending reads, by urgency
 //	dependencies.go             dependencies  the dependency graph
@@ -44,6 +45,7 @@
 //	cancel_hold_requests.go     directives    pending control requests, and holds
 //	bulk_requests.go            bulkRequests  control requests for sets of tasks
 //	edit_requests.go            bulkRequests  edits of waiting tasks
+//	debounce.go                 replacement   waiting tasks that a newer task replaces
 //	early_archival.go           earlyArchival tasks of large cancellations on their way to the history
 //	waiting_limits.go           waitingLimits usage of the limits on waiting tasks
 //	arrays.go                   arrayTable    job arrays in progress

@@ -35,7 +35,7 @@ func (p *planner) assignSuspects() {
 	anyWaiting := false
 	for p.budget > 0 && len(cs) > 0 {
 		c, u := cs[0], cs[0].units.first()
-		if !anyCanRun(p.capacities, c.class) {
+		if !anyCanRun(p.capacities, c.class) || !b.ready.keyAdmits(u, c.class) {
 			cs = cs[1:]
 			continue
 		}

@@ -15,6 +15,9 @@ type readyQueue struct {
 	units  []task.Seq // sorted
 	cursor int        // units[:cursor] were read recently, or are being read
 	added  []task.Seq // added since the last sort; unordered
+
+	// refills is set in the ready queue of a keyed class. Such a queue is not sorted; see [lane].
+	refills *class
 }
 
 func (q *readyQueue) at(i int) Unit { return Unit{Task: q.units[i]} }
@@ -100,6 +103,8 @@ type readySet struct {
 	active    []*class      // unblocked classes with waiting units that are not suspects
 	blocked   []*class      // classes for which no worker has capacity
 
+	freeSlots int // at the start of the last round
+
 	unblockChecks int // how often a blocked class was checked against a worker; read by tests
 }
 
@@ -109,6 +114,7 @@ func (s *readySet) reset() {
 	for _, c := range s.classes.all {
 		c.waiting, c.suspects, c.pending, c.ready = readyQueue{}, readyQueue{}, 0, 0
 		c.blocked, c.infeasible, c.isActive = false, false, false
+		c.rotation = rotation{}
 	}
 }
 
@@ -138,11 +144,20 @@ func (s *readySet) isStale(u Unit, q *readyQueue) bool {
 }
 
 // trim drops stale entries from the head of q, and reports whether any unit remains.
-func (s *readySet) trim(q *readyQueue) bool { return len(q.units) > 0 && q.trim(s.isStale) }
+func (s *readySet) trim(q *readyQueue) bool {
+	if q.refills != nil {
+		return s.trimKeyed(q.refills)
+	}
+	return len(q.units) > 0 && q.trim(s.isStale)
+}
 
 // add inserts a unit into its ready queue.
 func (s *readySet) add(u Unit, r *record) {
 	q := s.queueOf(r)
+	if c := s.classes.of(r); c.isKeyed() && q == &c.waiting {
+		s.addToLane(u, c)
+		return
+	}
 	if len(q.added) == 0 {
 		s.unsorted = append(s.unsorted, q)
 	}
@@ -309,10 +324,20 @@ func suspectQueue(c *class) *readyQueue { return &c.suspects }
 // advance removes the first unit of cs[0], which has just been assigned, and restores the
 // scheduling order of cs.
 func (s *readySet) advance(cs []candidate) []candidate {
-	c := cs[0]
-	if !c.isArray || s.isStale(c.units.first(), c.units) { // an array stays in its queue if it has more elements to assign
+	c, u := cs[0], cs[0].units.first()
+	switch hasMore := c.isArray && !s.isStale(u, c.units); {
+	case !hasMore:
 		c.units.drop(1)
+	case c.units.refills != nil: // the array's next range waits for the key's next turn
+		c.units.drop(1)
+		s.addToLane(u, c.class)
 	}
+	return s.reorder(cs)
+}
+
+// reorder restores the scheduling order of cs after the first unit of cs[0] has changed.
+func (s *readySet) reorder(cs []candidate) []candidate {
+	c := cs[0]
 	if !s.trim(c.units) {
 		return cs[1:]
 	}
@@ -344,6 +369,9 @@ func (s *readySet) position(u Unit) (n int, next []Unit) {
 	}
 	dues := make(map[Unit]int64) // the sort keys of the units in the next slice
 	own := s.classes.of(r)
+	if own.isKeyed() {
+		return s.lanePosition(u, own)
+	}
 	due := s.due(own, u)
 	s.sort()
 	for _, c := range s.classes.all[plain:] {
@@ -383,7 +411,7 @@ func (s *readySet) position(u Unit) (n int, next []Unit) {
 // reserved for another unit, the result names that worker and the other unit.
 func (b *Board) Place(u Unit) task.Place {
 	n, next := b.ready.position(u)
-	p := task.Place{Before: n}
+	p := task.Place{Before: n, Key: b.keys.stateFor(u)}
 	for _, v := range next {
 		p.Next = append(p.Next, v.ID())
 	}

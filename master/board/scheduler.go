@@ -22,6 +22,7 @@ type Board struct {
 	queues      queueTable
 	owners      ownerTable
 	limits      limitTable
+	keys        keyTable
 	classes     classTable
 	units       unitTable
 	ready       readySet
@@ -42,6 +43,8 @@ type Board struct {
 	waiting     waitingLimits
 	specs       specCache
 	hooks       hookhealth.Report // only the failures; see [Board.Hooks]
+
+	replacements []replacement // pending work for debounced tasks
 
 	moveBuffer []Move // reused between rounds, because moves are large
 }
@@ -72,6 +75,7 @@ func New(l Limits, now time.Time) *Board {
 	b.classes = newClassTable(&b.queues, &b.owners, &b.limits, l.Knows)
 	b.units = unitTable{clock: c, classes: &b.classes}
 	b.ready = readySet{units: units, classes: &b.classes}
+	b.keys = keyTable{clock: c, units: units, limits: &b.limits, ready: &b.ready, byName: make(map[string]*limitKey), charges: make(map[Unit]keyCharge)}
 	b.workers = workerTable{clock: c, events: &b.events, units: units, classes: &b.classes, byName: make(map[string]*worker)}
 	b.reads = readQueue{clock: c, units: units, classes: &b.classes, ready: &b.ready, workers: workers, backlog: new(backlog)}
 	b.timers = timers{clock: c, units: units}
@@ -124,6 +128,8 @@ func (b *Board) StandBy() {
 func (b *Board) reset() {
 	b.ready.reset()
 	b.limits.reset()
+	b.keys.reset()
+	b.replacements = nil
 	b.workers.health.published = false
 	b.directives.reset()
 	b.managed.reset()
@@ -182,6 +188,7 @@ func (b *Board) Tick(now time.Time) {
 	if b.clock.elapsed() > throughputWarmup {
 		b.throughput.tick(now, max(0, b.units.count[waiting]+b.units.count[unresolved]+b.arrays.recentWaiting()))
 	}
+	b.keys.tick()
 	for u, r := range b.timers.dueDelays {
 		if r.readAt = 0; b.classes.of(r).isManaged { // the start time may have been edited, and no read precedes a job
 			b.reread(u, r, "")
@@ -206,6 +213,7 @@ func (b *Board) Tick(now time.Time) {
 // needed.
 func (b *Board) Alarm() time.Time {
 	b.timers.setAlarm(b.leading)
+	b.keys.setAlarm()
 	return b.clock.alarm
 }
 

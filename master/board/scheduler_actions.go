@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/bulk"
+	"github.com/mwqueue/mw/internal/keylimit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -28,7 +29,8 @@ type Move struct {
 
 	Safeguards task.Safeguards // set if the move assigns the unit
 
-	Starts []byte // the rate-limit state to persist with the assignment; see [task.Started]
+	Starts   []byte          // the rate-limit state to persist with the assignment; see [task.Started]
+	KeyStart *keylimit.Start // the start under a rate limit per key, to persist with the assignment
 
 	Letters array.Letters // for Assign of a range, the state codes of its elements; see [array.Owed]
 	Failed  int           // for Assign of a range; see [array.Owed]
@@ -64,7 +66,7 @@ type Move struct {
 	Ended     time.Time   // when the task reached its final status, on ZooKeeper's clock
 	Because   Unit        // for Skip, the dependency whose condition was not met
 	Zxid      int64       // the zxid of the write, once a move that assigns a unit has completed; 0 if unknown
-	Why       string      // for Refuse and Skip, a message for users; for RemoveList, the cause of death; in a failed move, ZooKeeper's error
+	Why       string      // for Refuse, Skip and Replace, a message for users; for RemoveList, the cause of death; in a failed move, ZooKeeper's error
 }
 
 // Kind is the type of a move.
@@ -97,6 +99,7 @@ const (
 	Erase                     // delete removed tasks from the history, and notify the workers
 	EndManaged                // end a workflow or a fan-out with the result of its job
 	Edit                      // rewrite the spec of a waiting task
+	Replace                   // cancel a waiting task in favor of a newer debounced task
 )
 
 // kindNames appear in GET /api/board, so they must not change.
@@ -104,7 +107,7 @@ var kindNames = [...]string{
 	Assign: "assign", Reassign: "reassign", Requeue: "queue again", EndDead: "dead", EndLost: "lost", EndExpired: "expired", Unassign: "drop",
 	RemoveList: "dismiss", Deregister: "deregister", Cancel: "cancel", CancelRunning: "cancel running", CancelLost: "cancel", Confirm: "confirm", Refuse: "refuse",
 	Hold: "hold", Release: "release", Skip: "skip", SaveElements: "save elements", EndElements: "end elements", EndArray: "end array", Retire: "forget", TrimHistory: "trim history",
-	Erase: "erase", EndManaged: "end workflow", Edit: "edit",
+	Erase: "erase", EndManaged: "end workflow", Edit: "edit", Replace: "replace",
 }
 
 // Ending returns the final status that EndDead, EndLost or EndExpired writes. It is empty for other kinds.
@@ -196,6 +199,9 @@ func (b *Board) MoveEnded(m Move, result Result) {
 	if m.Starts != nil {
 		b.limits.moveEnded(m.Unit, b.units.classOf(m.Unit), result)
 	}
+	if m.KeyStart != nil {
+		b.keys.moveEnded(m.KeyStart, result)
+	}
 	if m.Kind == Retire && m.Bulk {
 		b.removalEnded(m.Directive, m, result)
 	}
@@ -268,6 +274,9 @@ func (b *Board) moveDone(m Move, r *record) {
 	case Refuse:
 		r.attempts = uint32(m.Attempt)
 		end(task.StatusFailed)
+	case Replace:
+		r.attempts = uint32(m.Attempt)
+		end(task.StatusCancelled)
 	case Skip:
 		r.attempts = uint32(m.Attempt)
 		end(task.StatusSkipped)

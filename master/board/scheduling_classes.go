@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/keylimit"
 	"github.com/mwqueue/mw/internal/placement"
 	"github.com/mwqueue/mw/task"
 )
@@ -55,6 +56,8 @@ type class struct {
 	fullDemand  task.Demand // the demand in the spec
 	demand      task.Demand // the part of fullDemand that the worker must meet
 	claims      []claim     // the part of fullDemand that comes from cluster-wide limits
+	keyed       keyClaim    // the part of fullDemand that has a limit per key
+	rotation    rotation    // the turns of the keys, if the class is keyed
 	requires    []string    // capabilities that a worker needs
 	unsupported []string    // required capabilities that this master lacks; if there are any, the class's units are not assigned
 	pending     int         // units for which record.countsAsWaiting is true
@@ -70,7 +73,7 @@ type class struct {
 // capacity. Unlike the capacity check, its result is never cached. Any condition that can change
 // while the workers stay the same must therefore be checked here.
 func (c *class) mayStart() bool {
-	return c.queue != nil && len(c.unsupported) == 0 && c.queue.isOpen() && c.usage.isOpen() && c.fitsLimits()
+	return c.queue != nil && len(c.unsupported) == 0 && c.queue.isOpen() && c.usage.isOpen() && c.fitsLimits() && !c.keyed.isUnknown()
 }
 
 // MayRequire reports whether a task requires a capability, or has a spec that has not been read.
@@ -98,6 +101,8 @@ type classTable struct {
 	ids  map[classKey]classID
 	free []classID // IDs of the unused entries in the all slice
 
+	spareNeeds task.Amounts // see withKeyPattern
+
 	usageVersion  uint32        // incremented when the demand of an assigned unit changes
 	hasNeeds      bool          // some class has, or once had, resource requirements
 	hasExclusions bool          // some class excludes, or once excluded, a worker
@@ -121,10 +126,17 @@ func (t *classTable) of(r *record) *class { return t.all[r.class] }
 // intern returns the class for a spec and the workers that have declined it, creating the class if
 // necessary. It fails if all IDs are in use.
 func (t *classTable) intern(s task.Spec, declinedBy ...string) (id classID, ok bool) {
+	keyed := keylimit.Find(s.Needs)
+	if keyed != "" {
+		s.Needs = t.withKeyPattern(s.Needs, keyed)
+	}
 	k := classKeyOf(s)
 	k.excluded = exclusionKey(declinedBy)
 	if id, ok = t.ids[k]; ok {
 		return id, true
+	}
+	if keyed != "" {
+		s.Needs = maps.Clone(s.Needs)
 	}
 	switch n := len(t.free); {
 	case n > 0:

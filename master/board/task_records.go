@@ -233,6 +233,7 @@ type page struct {
 	names     [pageSize]uint32      // see nameHash
 	submitted [pageSize]uint32      // see recordStore.submitted
 	sizes     [pageSize]uint32      // see recordStore.size
+	keys      *[pageSize]*limitKey  // nil until a task in the page needs a key
 	has       [pageSize / 64]uint64 // bitmap of the records in use
 	n         int
 }

@@ -115,6 +115,7 @@ func (b *Board) unfinishedRead(q Question, r *record, a Answer) {
 func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 	if b.classes.compact(&b.units.recordStore, b.clock.elapsed()) {
 		b.ready.dropFreedClasses()
+		b.keys.dropFreedLanes()
 	}
 	declinedBy := a.DeclinedBy
 	if active := b.arrays.byTask[u.Task]; active != nil {
@@ -148,12 +149,15 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 		b.recovery.diedOn[u] = a.LostWith
 	}
 	if a.Begun && b.leading {
-		if active := b.arrays.markDirty(u); active.Array != nil {
+		active := b.arrays.markDirty(u)
+		if active.hasBegun = true; active.Array != nil {
 			r.deaths = uint16(active.Alone())
 		}
 	}
 	b.directives.setHold(u, hold{held: a.Held, hasZnode: a.HoldSaid})
 	b.addDependencies(u, &a.Spec)
+	b.keys.taskRead(u, r, a.Spec.Needs)
+	b.addReplacements(u, r, &a.Spec)
 	return true
 }
 
@@ -260,7 +264,8 @@ func (b *Board) add(u Unit) *record {
 		if whole := b.units.get(u.whole()); whole != nil {
 			r.class = whole.class
 		}
-		b.arrays.markDirty(u).ranges++
+		a := b.arrays.markDirty(u)
+		a.ranges, a.hasBegun = a.ranges+1, true
 	}
 	b.units.addToCounts(r, 1)
 	return r
@@ -268,6 +273,7 @@ func (b *Board) add(u Unit) *record {
 
 // remove deletes the record of a unit.
 func (b *Board) remove(u Unit, r *record) {
+	b.keys.forget(u)
 	b.units.addToCounts(r, -1)
 	b.units.delete(u)
 	if u.IsRange() {
@@ -286,6 +292,7 @@ func (b *Board) remove(u Unit, r *record) {
 // release frees the state that the components keep for a task until it finishes or is removed.
 func (b *Board) release(u Unit) {
 	b.specs.drop(u)
+	b.keys.forget(u)
 	delete(b.recovery.diedOn, u)
 	delete(b.directives.holds, u)
 	b.arrayEnded(u)

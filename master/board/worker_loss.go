@@ -234,7 +234,7 @@ func (p *planner) recoverTask(l lostUnit, w *worker, r *record) Move {
 		m.Kind = EndLost
 	case b.unrunnable.isExhausted(&after):
 		m.Kind = EndDead
-	case after.isSuspect() || b.directives.holds[l.unit].held:
+	case after.isSuspect() || b.directives.holds[l.unit].held || b.classes.of(r).isKeyed():
 	default:
 		c := b.classes.of(r)
 		c.acquireLimits(-1) // release the task's share of the limits; it is acquired again below

@@ -1,12 +1,14 @@
 package clustercmd
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
+	"github.com/mwqueue/mw/internal/keylimit"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -26,6 +28,9 @@ A task uses a limit with "mw submit --need NAME=N"; NAME alone means one unit.
 Tasks that wait for a limit do not block other tasks. Lowering a limit does not
 stop running tasks. A limit overrides any worker's --offer of the same name.
 
+The name 'PREFIX:*' sets a limit per key: every PREFIX:KEY gets this limit
+separately, and keys take turns. A limit on one PREFIX:KEY overrides it.
+
 USED is the number of units in use or, for a rate limit, the number of starts in
 the current window. The master supplies it; if no master is reachable, the
 column shows a question mark.
@@ -35,6 +40,8 @@ Examples:
    mw submit --need license=1 'simulate car.dat'
    mw limit set api 10/s
    mw submit --need api 'curl https://example.com'
+   mw limit set 'tenant:*' 2
+   mw submit --need tenant:acme ./report.sh
    mw limit
    mw limit rm api`,
 		Flags: cmdline.GlobalFlags(),
@@ -110,7 +117,7 @@ func printLimits(c *cli.Context, client ops.Queue) error {
 	}
 	rows := make([]limitJSON, len(limits))
 	for i, l := range limits {
-		rows[i] = limitJSON{Name: l.Name, Limit: l.Text, Most: l.Most, Starts: l.Starts, Per: l.Per, By: l.By, Next: l.NextStart}
+		rows[i] = limitJSON{Name: l.Name, Limit: l.Text, Most: l.Most, Starts: l.Starts, Per: l.Per, By: l.By, Next: l.NextStart, Keys: l.Keys, Busiest: l.Busiest}
 		if counted {
 			rows[i].Used = &limits[i].Used
 		}
@@ -126,6 +133,12 @@ func printLimits(c *cli.Context, client ops.Queue) error {
 			var by []string
 			for _, id := range l.By {
 				by = append(by, id.Short())
+			}
+			if keylimit.IsPattern(l.Name) && l.Used != nil {
+				by = []string{fmt.Sprintf("keys=%d", l.Keys)}
+				for _, k := range l.Busiest {
+					by = append(by, fmt.Sprintf("%s=%d", k.Name, k.Used))
+				}
 			}
 			return []string{l.Name, l.Limit, used, strings.Join(by, " ")}
 		},
@@ -144,4 +157,7 @@ type limitJSON struct {
 	Used   *int64        `json:"used,omitempty"`   // nil if no master responded
 	By     []task.ID     `json:"by,omitempty"`     // tasks that are using the limit's capacity
 	Next   time.Time     `json:"next,omitzero"`    // earliest time of the next start; zero means immediately
+
+	Keys    int           `json:"keys,omitempty"`    // for a limit per key, the keys with unfinished tasks or recent starts
+	Busiest []task.KeyUse `json:"busiest,omitempty"` // the keys with the highest use
 }

@@ -52,7 +52,7 @@ func SubmitCommand() *cli.Command {
 			&cli.StringFlag{Name: "key", Usage: "use `K` as an idempotency key: repeating the submit returns the existing task; exits 64 if a different task has the key"},
 			&cli.DurationFlag{Name: "key-for", Usage: "keep the idempotency key reserved for `D` after the task finishes; 0 frees it immediately", DefaultText: "until the task is deleted from the history"},
 			&cli.StringFlag{Name: "unique", Usage: "deduplicate by the key `K`: if a waiting or running task has this key, use that task instead, even if its command differs"},
-		}, shellFlags(), inputFlags(), dependencyFlags(), resourceFlags(), policyFlags(), hookFlags(), arrayFlags(), fileFlags(), cmdline.ServiceFlags()),
+		}, debounceFlags(), shellFlags(), inputFlags(), dependencyFlags(), resourceFlags(), policyFlags(), hookFlags(), arrayFlags(), fileFlags(), cmdline.ServiceFlags()),
 		Action: submitTask,
 	}
 }
@@ -301,7 +301,7 @@ func parseSpecArgs(c *cli.Context, argv, args []string) (task.Spec, error) {
 	if spec.Handler == "" && strings.TrimSpace(args[0]) == "" {
 		return spec, cmdline.Usagef(c, "%s needs a command, got an empty string", cmdline.CommandName(c))
 	}
-	if err := cmp.Or(readInputs(c, &spec), readPolicy(c, &spec), readHooks(c, &spec), readLabels(c, &spec), readWebhook(c, &spec), readResources(c, &spec), readStart(c, &spec)); err != nil {
+	if err := cmp.Or(readInputs(c, &spec), readPolicy(c, &spec), readHooks(c, &spec), readLabels(c, &spec), readWebhook(c, &spec), readResources(c, &spec), readStart(c, &spec), readDebounce(c, &spec)); err != nil {
 		return spec, err
 	}
 	if _, err := parseDependencies(c); err != nil {
@@ -441,6 +441,9 @@ func submitUnique(ctx context.Context, client ops.Queue, spec task.Spec) (ref op
 				return ref, true, nil
 			}
 			return ref, false, err
+		}
+		if spec.Debounce != nil { // The caller relies on a run of this command after the submit.
+			return ops.Ref{}, false, cmdline.WithHint(err, "use --debounce 0 instead of --successor to replace the waiting task")
 		}
 		ref = ops.Ref{ID: used.Task}
 		switch _, err := client.Result(ctx, ref); {

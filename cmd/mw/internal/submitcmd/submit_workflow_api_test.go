@@ -13,7 +13,7 @@ import (
 func TestAPIAcceptsEveryWorkflowField(t *testing.T) {
 	known := []string{"here", "export", "input"} // These fields refer to the client's machine.
 	known = append(known, "each")                // The field "values" replaces it, and accepts any JSON value.
-	for f := range reflect.TypeFor[api.TaskRequest]().Fields() {
+	for _, f := range reflect.VisibleFields(reflect.TypeFor[api.TaskRequest]()) {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		known = append(known, name)
 	}

@@ -55,6 +55,8 @@ func TestFlagsRoundTripThroughWorkflowFile(t *testing.T) {
 		{"--mem", "1G", "--max-mem", "4G", "--retries", "2", "true"},
 		{"--constraint", "a|b", "--exclusive", "--signal", "group:USR1@90", "--timeout", "1h", "true"},
 		{"--label", "a=b,c", "--label", "d=", "--webhook", "https://example.com/hook", "true"},
+		{"--unique", "u", "--debounce", "5s", "--max-delay", "1m", "true"},
+		{"--unique", "u", "--successor", "true"},
 		{"--each-from", "7", "echo {name}"},
 		{"--image", "python:3.12", "true"},
 		{"--unique", "u", "--in", "2h", "--at-most-once", "--handler", "resize", `{"width":100}`},

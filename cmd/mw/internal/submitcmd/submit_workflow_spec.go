@@ -19,7 +19,7 @@ import (
 
 var (
 	// topLevelFields lists the task fields that a workflow file can also set for the whole workflow.
-	topLevelFields = []string{"name", "unique", "label", "on-failure", "on-success", "webhook"}
+	topLevelFields = []string{"name", "unique", "debounce", "max-delay", "successor", "label", "on-failure", "on-success", "webhook"}
 
 	// workflowFlags lists the task flags that apply to the whole workflow if they accompany --file.
 	workflowFlags = append([]string{"after", "after-any", "after-failed", "at", "in"}, topLevelFields...)
@@ -131,8 +131,8 @@ func (w *workflowFile) readOptions(c *cli.Context, format taskfile.Format) (err 
 			s.Labels = given.Labels
 		case "webhook":
 			s.Webhook = given.Webhook
-		case "at", "in":
-			s.At, s.Delay = given.At, given.Delay
+		case "at", "in", "debounce", "successor":
+			s.At, s.Delay, s.Debounce = given.At, given.Delay, given.Debounce
 		}
 	}
 	w.spec = workflow.PrepareHooks(w.spec)

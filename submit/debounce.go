@@ -1,0 +1,141 @@
+package submit
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/task"
+)
+
+// errLongSeries reports that a debounced submit must wait for a master. It is transient.
+var errLongSeries = errors.New("submit: too many debounced submits of this key are waiting for a master")
+
+// follow prepares the submit of a debounced task whose key belongs, or last belonged, to the given holder.
+// It rewrites the batch's spec so that the new task follows the key's unfinished tasks. If the submit must
+// return the holder instead, "joins" is true.
+//
+// The holder can start at any moment. That is safe, because the master decides whether it is replaced.
+func (sub *submission) follow(ctx context.Context, s *coordinator.Session, v snapshot, holder task.ID) (joins bool, _ snapshot, err error) {
+	spec := *sub.b.debounced
+	d := task.Debounce{Replace: spec.Debounce.Replace, MaxDelay: spec.Debounce.MaxDelay, By: sub.b.submitID}
+	series, err := readSeries(ctx, s, holder)
+	if err != nil {
+		return false, v, err
+	}
+	if len(series) > 0 {
+		// Only the oldest task can have started, because the other tasks follow it.
+		started, err := hasStarted(ctx, s, series[0])
+		switch {
+		case err != nil:
+			return false, v, err
+		case !d.Replace && series[len(series)-1].ID == holder && (!started || len(series) > 1):
+			return true, v, nil
+		case len(series) > task.MaxFollows:
+			return false, v, errLongSeries
+		}
+		for _, t := range series {
+			d.Follows = append(d.Follows, t.ID)
+		}
+		if d.Replace {
+			if v, err = replaceSeries(ctx, s, v, series, started, &d); err != nil {
+				return false, v, err
+			}
+		}
+	}
+	spec.Debounce = &d
+	sub.b.specs[0] = spec.Encode()
+	sub.b.ops[0] = createTaskOp(&spec, sub.b.specs[0])
+	return false, v, nil
+}
+
+// readSeries returns the unfinished tasks among a key's last holder and the tasks that it follows, oldest first.
+func readSeries(ctx context.Context, s *coordinator.Session, holder task.ID) ([]Task, error) {
+	if holder == "" {
+		return nil, nil
+	}
+	series, err := readTasks(ctx, s, []task.ID{holder}, nil)
+	if err == nil && len(series) == 1 && series[0].Spec.Debounce != nil {
+		var earlier []Task
+		earlier, err = readTasks(ctx, s, series[0].Spec.Debounce.Follows, nil)
+		series = append(earlier, series...)
+	}
+	return slices.DeleteFunc(series, func(t Task) bool { return !t.Ended.IsZero() }), err
+}
+
+// hasStarted reports whether any part of an unfinished task may have run before this call, and will not run
+// again.
+func hasStarted(ctx context.Context, s *coordinator.Session, t Task) (bool, error) {
+	// Read the assignments before the results, so that a task that finishes in between is noticed.
+	assignments, err := readRunning(ctx, s)
+	if err != nil {
+		return false, err
+	}
+	ids := []task.ID{t.ID}
+	if t.Spec.Workflow != nil {
+		m, err := readManifest(ctx, s, t.ID)
+		if err != nil && !errors.Is(err, ErrNoTask) {
+			return false, err
+		}
+		ids = append(ids, m.IDs()...)
+	}
+	parts, err := readTasks(ctx, s, ids, assignments)
+	if err == nil {
+		err = readLast(ctx, s, parts)
+	}
+	return len(parts) < len(ids) || slices.ContainsFunc(parts, func(p Task) bool {
+		return p.State != StateWaiting && p.State != StateHeld || p.Elements != nil
+	}), err
+}
+
+// replaceSeries makes d replace the waiting tasks of a series. The oldest task stays if it has started, or if its
+// maximum delay is over. A stream of submits could otherwise starve the key on a busy cluster.
+func replaceSeries(ctx context.Context, s *coordinator.Session, v snapshot, series []Task, started bool, d *task.Debounce) (_ snapshot, err error) {
+	first, last := series[0], series[len(series)-1]
+	d.Replaces = d.Follows
+	if deadline := first.Spec.Debounce.Deadline(first.Submitted); started {
+		d.Replaces = d.Follows[1:]
+	} else if !deadline.IsZero() && !time.Now().Before(deadline) {
+		var now time.Time // the local clock may be wrong
+		if v, now, err = v.bumpVersion(ctx, s); err == nil && !now.Before(deadline) {
+			d.Replaces = d.Follows[1:]
+		}
+	}
+	if len(d.Replaces) > 0 && d.MaxDelay > 0 {
+		if d.Since = last.Submitted.UTC(); last.Spec.Debounce != nil && !last.Spec.Debounce.Since.IsZero() {
+			d.Since = last.Spec.Debounce.Since
+		}
+	}
+	return v, err
+}
+
+// findLostDebounced implements findLost for a debounced task. The key does not identify the task, because
+// a later submit may have taken the key over.
+func (sub *submission) findLostDebounced(ctx context.Context, s *coordinator.Session) ([]task.ID, error) {
+	now, _, err := sub.c.readSnapshot(ctx, s)
+	if err != nil || !sub.lost.sameGeneration(now) {
+		return nil, err
+	}
+	n, missing := int(now.next-sub.lost.next), false
+	for from := 0; from < n; from += maxScan {
+		ids := idsFrom(sub.lost.next+task.Seq(from), min(maxScan, n-from))
+		tasks, err := readTasks(ctx, s, ids, nil)
+		if err != nil {
+			return nil, err
+		}
+		for _, t := range tasks {
+			if d := t.Spec.Debounce; d != nil && d.By == sub.b.submitID {
+				sub.gen, sub.b.joined = now.gen, false
+				return []task.ID{t.ID}, nil
+			}
+			missing = missing || t.SpecGone && t.Spec.Key == sub.b.keys[0]
+		}
+		missing = missing || len(tasks) < len(ids)
+	}
+	if missing {
+		return nil, errDeleted
+	}
+	return nil, nil
+}
