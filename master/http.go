@@ -125,6 +125,7 @@ func (c *candidate) serveQueries(l *direct.Listener) (stop func()) {
 	})
 	all := http.NewServeMux() // transfers have their own request limit, so that they cannot starve the queries
 	all.Handle("/", httpguard.LimitRequests(maxRequests, mux))
+	all.Handle("GET /standby", httpguard.LimitRequests(maxRequests, &c.standbys))
 	all.Handle(blob.URLPrefix, httpguard.LimitRequests(2*maxRequests, c.blobs))
 	server := &http.Server{
 		Handler:           all,
@@ -239,6 +240,9 @@ type View struct {
 	Minutes []MinuteView `json:"minutes"` // throughput of the last hour, oldest first
 
 	Hooks hookhealth.Report `json:"hooks"` // hooks that failed or do not start
+
+	// Members lists this master first. The active master adds the standbys that can reach it directly.
+	Members []Member `json:"members,omitempty"`
 }
 
 // Counts holds the number of tasks in each state.
@@ -271,7 +275,7 @@ func (c *candidate) view(role string, term int32) View {
 	return View{
 		Role: role, Addr: c.m.advertised, Term: term,
 		Tasks: c.b.Counts(), Workers: c.b.Workers(), Queues: c.b.Queues(), Limits: c.b.Limits(), Moves: c.recent.views(), Deaths: c.deaths.views(), Minutes: c.b.Minutes(),
-		Hooks: c.b.Hooks(),
+		Hooks: c.b.Hooks(), Members: c.standbys.after(c.m.member()),
 	}
 }
 

@@ -28,7 +28,9 @@ type Master struct {
 	// advertised is the listener's externally reachable address, which is published in /master.
 	advertised string
 
-	page http.Handler // see ServePage; may be nil
+	page    http.Handler // see ServePage; may be nil
+	api     string       // see AdvertiseAPI
+	created time.Time
 
 	// The views channel carries requests for a [View] from the HTTP server to the event loop that
 	// owns the scheduler. It is unbuffered; each reply channel has room for one reply.
@@ -62,6 +64,7 @@ func New(cfg Config) (*Master, error) {
 		cfg:        cfg,
 		log:        cfg.Log.With().Str("role", "master").Logger(),
 		listener:   l,
+		created:    time.Now().UTC().Truncate(time.Second),
 		advertised: coordinator.Advertise(l.Addr()),
 		views:      make(chan chan<- View),
 		loads:      make(chan chan<- load),

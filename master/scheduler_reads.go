@@ -129,6 +129,7 @@ func (r reader) answer(ctx context.Context, q board.Question, first coordinator.
 	}
 	a := r.task(ctx, id)
 	a.Assigned, a.Assignment, a.Version, a.Cancelled = true, task.ParseAssignment(data), stat.Version, cancelled
+	a.AssignedAt = stat.Ctime
 	return a
 }
 

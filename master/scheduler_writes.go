@@ -365,6 +365,9 @@ func fromPath(m board.Move) string {
 // attemptOp returns the operation that records an attempt on behalf of its worker.
 func attemptOp(m board.Move, o task.Outcome, now time.Time) coordinator.Op {
 	a := task.Attempt{Worker: m.From, Ended: now, Outcome: o, Error: m.Why, Charged: m.Charged, Deaths: m.Deaths, Elements: m.Counts, Result: m.Report}
+	if m.Started > 0 && m.Outcome != "" {
+		a.Started = time.UnixMilli(min(m.Started, now.UnixMilli())).In(now.Location())
+	}
 	if o == task.OutcomeSkipped && m.Why != "" { // without a reason, m.Because is not set
 		a.SkippedFor = m.Because.ID()
 	}

@@ -34,6 +34,7 @@ type candidate struct {
 	deaths    journal           // the recent moves that recovered tasks from dead workers
 	reader    reader            // the reader for the current role
 	leads     atomic.Bool       // true during a term
+	standbys  standbyList       // the standbys that watch this master
 	debouncer debouncer         // delays the listing of workers' assignments
 
 	alarm   *time.Timer // fires when the board needs a Tick; see setAlarm
@@ -259,6 +260,9 @@ func (c *candidate) awaitMasterDeath(ctx context.Context, active task.Term) erro
 	if active.Direct == (task.Direct{}) {
 		return errNoDirect
 	}
+	announcing, stop := context.WithCancel(ctx)
+	defer stop()
+	c.wg.Go(func() { c.announceStandby(announcing, active.Direct) })
 	return c.awaitDeath(ctx, active.Session, active.Direct, func(err error) {
 		if err == nil {
 			c.m.log.Info().Str("peer", active.Master).Msg("watching the active master")

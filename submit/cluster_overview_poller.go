@@ -262,9 +262,12 @@ func (m *Monitor) findFailures(ctx context.Context, s *coordinator.Session) erro
 	return err
 }
 
-// store caches a task without its large fields.
+// store caches a task without its large fields. It keeps the end of a failed attempt's stderr.
 func (m *Monitor) store(t Task) {
-	t.Spec.Stdin, t.Last.Stdout, t.Last.Stderr = nil, nil, nil
+	stderr := t.Last.Stderr
+	if t.Spec.Stdin, t.Last.Stdout, t.Last.Stderr = nil, nil, nil; t.Last.Outcome == task.OutcomeFailed {
+		t.Last.Stderr = slices.Clone(stderr[max(0, len(stderr)-512):])
+	}
 	m.known[t.ID] = t
 }
 

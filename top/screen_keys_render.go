@@ -1,7 +1,9 @@
 package top
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"strings"
 	"unicode/utf8"
 
@@ -34,7 +36,9 @@ const (
 type Screen struct {
 	data    Data
 	views   []*view
-	current int // The index of the visible view.
+	current int  // The index of the visible view.
+	opener  int  // The index of the view to which Esc returns if the opened field is set.
+	opened  bool // Set while the visible view shows the contents of a row.
 	columns int
 	rows    int
 
@@ -180,6 +184,9 @@ func (s *Screen) browse(k Key) (Order, bool) {
 		s.pager.scrolled = true
 		s.pager.write([]byte(s.help()))
 	case KeyEscape:
+		if s.opened && v.filter == "" {
+			s.current = s.opener
+		}
 		v.filter = ""
 		v.arrange()
 	case "/":
@@ -212,6 +219,7 @@ func (s *Screen) browse(k Key) (Order, bool) {
 			s.current = int(k[0] - '1')
 		}
 	}
+	s.opened = s.opened && s.view() == v
 	return Order{}, false
 }
 
@@ -223,6 +231,13 @@ func (s *Screen) act(a Action) (Order, bool) {
 	}
 	o := Order{Action: a, Row: row}
 	switch {
+	case a.Open != nil && a.Open(row):
+		if s.current != a.To {
+			s.opener, s.opened, s.current = s.current, true, a.To
+		}
+		*s.view() = *newView(s.view().sheet)
+		// The caller polls again after every action.
+		return Order{Action{Help: "open", Do: func(context.Context, Row, io.Writer) error { return nil }}, row}, true
 	case a.Do == nil:
 		s.current = a.To
 		s.view().filter = row.ID
@@ -314,7 +329,9 @@ func (s *Screen) tabs() (l Line) {
 		l = nil
 		for i, v := range s.views {
 			text := fmt.Sprintf("%d %s", i+1, v.sheet.Name)
-			if i < counted {
+			if i < counted && v.data.Exact {
+				text += " " + compactNumber(v.data.Count)
+			} else if i < counted {
 				text += " " + compactNumber(max(v.data.Count, len(v.data.All)))
 			}
 			if i == s.current {

@@ -62,6 +62,7 @@ type Data struct {
 type Rows struct {
 	All   []Row
 	Count int    // The total number of rows, if the All field holds only some of them.
+	Exact bool   // Display Count even if there are more rows, because it counts something else.
 	Note  string // Shown in the status line.
 }
 
@@ -88,6 +89,11 @@ type Action struct {
 	// To is used if Do is nil. The key then switches to the table with this index, filtered by the
 	// selected row's ID.
 	To int
+
+	// Open is optional, and takes precedence over the other fields if it returns true for the selected
+	// row. The key then switches to the table with the index To, and the next poll must fill that table
+	// with the row's contents. Esc switches back.
+	Open func(Row) bool
 }
 
 // A view is the display state of one table: its filter, sort order and selection.

@@ -3,16 +3,18 @@ package web
 import (
 	"crypto/rand"
 	"crypto/subtle"
-	"io/fs"
+	_ "embed"
 	"net/http"
 	"strings"
 	"sync"
+
+	"github.com/mwqueue/mw/internal/webui"
 )
 
-// contentSecurityPolicy allows resources from this server only. It forbids inline scripts and
-// styles, converting strings to markup, and framing by other pages.
-const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
-	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+// lockedPage explains how to sign in.
+//
+//go:embed locked.html
+var lockedPage []byte
 
 // An authHandler is middleware that admits requests with the current one-time key or with the
 // session cookie.
@@ -20,8 +22,6 @@ type authHandler struct {
 	addr     string
 	announce func(string)
 	next     http.Handler
-	static   http.Handler // Serves the static files, which need no authentication.
-	assets   fs.FS
 
 	// The cookie's name. It is random because browsers share cookies among a host's ports, and a
 	// host can run several masters.
@@ -32,10 +32,9 @@ type authHandler struct {
 	key string     // The current one-time key.
 }
 
-func newAuthHandler(addr string, announce func(string), next http.Handler, assets fs.FS) http.Handler {
+func newAuthHandler(addr string, announce func(string), next http.Handler) http.Handler {
 	a := &authHandler{
-		addr: addr, announce: announce, next: next, assets: assets,
-		static: http.StripPrefix("/page/", http.FileServerFS(assets)),
+		addr: addr, announce: announce, next: next,
 		cookie: "mw-" + strings.ToLower(rand.Text()[:8]), session: rand.Text(),
 	}
 	a.key = rand.Text()
@@ -47,16 +46,8 @@ func newAuthHandler(addr string, announce func(string), next http.Handler, asset
 func (a *authHandler) announceKey(key string) { a.announce("http://" + a.addr + "/?key=" + key) }
 
 func (a *authHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	for name, value := range map[string]string{
-		"Content-Security-Policy":      contentSecurityPolicy,
-		"Cross-Origin-Opener-Policy":   "same-origin",
-		"Cross-Origin-Resource-Policy": "same-origin",
-		"Referrer-Policy":              "no-referrer",
-		"X-Content-Type-Options":       "nosniff",
-		"Cache-Control":                "no-store",
-	} {
-		w.Header().Set(name, value)
-	}
+	webui.SetHeaders(w.Header())
+	w.Header().Set("Cache-Control", "no-store")
 	isPage := r.URL.Path == "/"
 	switch from := r.Header.Get("Sec-Fetch-Site"); {
 	case !isPage && from != "" && from != "same-origin" && from != "none":
@@ -67,24 +58,16 @@ func (a *authHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	// The browser is already logged in. Redirect it to remove the used key from the URL.
 	case a.hasSession(r) && isPage && r.URL.RawQuery != "":
 		http.Redirect(w, r, "/", http.StatusSeeOther)
-	case isAsset(r.URL.Path):
-		a.static.ServeHTTP(w, r)
+	case webui.IsAsset(r.URL.Path) && webui.Serve(w, r): // Static files contain no cluster data.
 	case a.hasSession(r):
 		a.next.ServeHTTP(w, r)
 	case isPage:
-		text, _ := fs.ReadFile(a.assets, "locked.html") // Reading an embedded file cannot fail.
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
 		w.WriteHeader(http.StatusUnauthorized)
-		_, _ = w.Write(text) // An error means that the client has disconnected.
+		_, _ = w.Write(lockedPage) // An error means that the client has disconnected.
 	default:
 		http.Error(w, "not logged in: open the URL that the master printed", http.StatusUnauthorized)
 	}
-}
-
-// isAsset reports whether path names a static file. Static files contain no cluster data.
-func isAsset(path string) bool {
-	name, ok := strings.CutPrefix(path, "/page/")
-	return ok && strings.Contains(name, ".")
 }
 
 // redeemKey reports whether key is the current one-time key. If so, it generates and announces a

@@ -2,25 +2,23 @@ package web
 
 import (
 	"context"
-	"embed"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/http"
 	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/httpguard"
+	"github.com/mwqueue/mw/internal/api/server"
+	"github.com/mwqueue/mw/internal/auth"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/webui"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
 	"github.com/rs/zerolog"
 )
-
-//go:embed page
-var files embed.FS
 
 // Config configures the web UI.
 type Config struct {
@@ -46,6 +44,7 @@ type Config struct {
 // A Page is the HTTP handler of the web UI.
 type Page struct {
 	cfg      Config
+	api      *server.Server
 	queue    ops.Queue
 	sessions *coordinator.Client // Used by the znode browser.
 	poller   poller
@@ -53,8 +52,7 @@ type Page struct {
 }
 
 const (
-	// maxRequests and maxStreams limit the number of concurrent requests and streams. Each browser
-	// tab has one stream, and a second stream while it shows a task's output.
+	// maxRequests and maxStreams limit the number of concurrent requests and streams.
 	maxRequests = 50
 	maxStreams  = 100
 
@@ -71,14 +69,17 @@ func New(cfg Config) (*Page, error) {
 	if err != nil {
 		return nil, fmt.Errorf("web: %w", err)
 	}
-	assets, err := fs.Sub(files, "page")
+	api, err := server.New(server.Config{
+		Coordinator: cfg.Coordinator, MaxRequests: maxRequests + maxStreams, Log: cfg.Log,
+		Identity: &auth.Token{Name: callerName, Owner: callerName, Role: auth.Admin},
+	})
 	if err != nil {
-		return nil, fmt.Errorf("web: %w", err)
+		return nil, errors.Join(fmt.Errorf("web: %w", err), client.Close())
 	}
-	p := &Page{cfg: cfg, queue: ops.Direct{Client: client, Coordinator: cfg.Coordinator}, sessions: coordinator.NewClient(cfg.Coordinator), poller: newPoller(cfg.Board, client.ReadBoard)}
+	p := &Page{cfg: cfg, api: api, queue: ops.Direct{Client: client, Coordinator: cfg.Coordinator}, sessions: coordinator.NewClient(cfg.Coordinator), poller: newPoller(cfg.Board, client.ReadBoard)}
 
 	requests := http.NewServeMux()
-	requests.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, assets, "page.html") })
+	requests.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) { webui.Serve(w, r) })
 	for path, handler := range map[string]jsonHandler{
 		"/page/tasks":     p.tasks,
 		"/page/task":      p.task,
@@ -103,7 +104,8 @@ func New(cfg Config) (*Page, error) {
 	for _, path := range []string{"/page/live", "/page/output", "/page/whole"} {
 		inner.Handle(path, limited)
 	}
-	p.handler = newAuthHandler(cfg.Addr, cfg.Tell, inner, assets)
+	inner.Handle("/v1/", restrictAPI(api))
+	p.handler = newAuthHandler(cfg.Addr, cfg.Tell, inner)
 	return p, nil
 }
 
@@ -111,7 +113,7 @@ func New(cfg Config) (*Page, error) {
 func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) { p.handler.ServeHTTP(w, r) }
 
 // Close closes the UI's ZooKeeper sessions.
-func (p *Page) Close() error { return errors.Join(p.queue.Close(), p.sessions.Close()) }
+func (p *Page) Close() error { return errors.Join(p.api.Close(), p.queue.Close(), p.sessions.Close()) }
 
 // A jsonHandler returns a value to be encoded as JSON. If it returns an error, the value is ignored
 // and the response is {"error": message}.

@@ -34,6 +34,7 @@ func builders() []builder {
 		{"each", submitcmd.EachCommand},
 		{"ps", taskcmd.PsCommand},
 		{"top", taskcmd.TopCommand},
+		{"ui", tokencmd.UICommand},
 		{"status", taskcmd.StatusCommand},
 		{"explain", taskcmd.ExplainCommand},
 		{"graph", submitcmd.GraphCommand},

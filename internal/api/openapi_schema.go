@@ -45,6 +45,8 @@ func (s *schemas) customSchema(t reflect.Type) object {
 	case task.Tail, task.Stdin:
 		binary := object{"type": "object", "properties": object{"base64": ofType("string")}, "required": []string{"base64"}}
 		return object{"anyOf": []object{ofType("string"), binary}, "description": "Text, or bytes in base64."}
+	case []*float64:
+		return listOf(ofType("number", "null"))
 	case []byte:
 		return object{"type": "string", "contentEncoding": "base64"}
 	case json.RawMessage, task.Inline:

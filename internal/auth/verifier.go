@@ -39,6 +39,9 @@ type Grant struct {
 	revoke  context.CancelCauseFunc
 }
 
+// NewGrant returns a grant that is never revoked, for a caller that was authenticated without a token.
+func NewGrant(t Token) *Grant { return &Grant{Token: t, revoked: context.Background()} }
+
 // OnRevoke calls f when a refresh finds that the token has been revoked or has expired. Callers with
 // long requests must call [Verifier.Refresh] regularly. The stop function unregisters f.
 func (g *Grant) OnRevoke(f func(cause error)) (stop func() bool) {

@@ -65,7 +65,8 @@ func (d Direct) Summary(ctx context.Context) (Summary, error) {
 	var wg sync.WaitGroup
 	wg.Go(func() { s.Servers, _ = d.Servers(ctx) }) // Ignore the error, because each server's entry has its own error field.
 	var hooks hookhealth.Report
-	o, err := d.Monitor()(ctx)
+	polled, err := d.Client.Monitor().Look(ctx)
+	o := NewOverview(polled, time.Now())
 	if s.Master.Active = o.Leads; o.Leads {
 		wg.Go(func() { s.Master.Standbys = d.AskMaster(ctx).Watchers })
 		hooks = d.readBacklog(ctx, &s)

@@ -215,11 +215,12 @@ type Overview struct {
 	Ended   int         `json:"ended"`
 	Failed  int         `json:"failed"`
 	Unread  int         `json:"unread"`
+	Backlog Backlog     `json:"backlog"` // Only a [Monitor] sets it.
 }
 
 // NewOverview returns the view of o at the given time.
 func NewOverview(o submit.Overview, now time.Time) Overview {
-	return Overview{newTasks(o.Tasks, now), views(o.Workers, NewWorker), views(o.Queues, newQueueInfo), o.Leads, o.Counted, o.Ended, o.Failed, o.Unread}
+	return Overview{newTasks(o.Tasks, now), views(o.Workers, NewWorker), views(o.Queues, newQueueInfo), o.Leads, o.Counted, o.Ended, o.Failed, o.Unread, Backlog{}}
 }
 
 // A Monitor polls the cluster. It may cache tasks between calls, and is not safe for concurrent use.
@@ -230,6 +231,12 @@ func (d Direct) Monitor() Monitor {
 	m := d.Client.Monitor()
 	return func(ctx context.Context) (Overview, error) {
 		o, err := m.Look(ctx)
-		return NewOverview(o, time.Now()), err
+		v := NewOverview(o, time.Now())
+		if err == nil && o.Counted {
+			var s Summary
+			d.readBacklog(ctx, &s)
+			v.Backlog = s.Backlog
+		}
+		return v, err
 	}
 }

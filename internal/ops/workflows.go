@@ -76,7 +76,7 @@ func (d Direct) Steps(ctx context.Context, id task.ID) ([]Step, error) {
 		case !t.Running && !t.Last.Started.IsZero() && !t.Last.Ended.IsZero():
 			s.Took = task.Duration(t.Last.Ended.Sub(t.Last.Started))
 		}
-		s.Task.Last.Stdout, s.Task.Last.Stderr, s.Task.Last.Result = nil, nil, nil // They can add up to hundreds of megabytes.
+		s.Task.Last.Stdout, s.Task.Last.Stderr, s.Task.Last.Result = nil, failureTail(t.Last), nil // They can add up to hundreds of megabytes.
 		steps[i] = s
 	}
 	return steps, nil

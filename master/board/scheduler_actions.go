@@ -23,6 +23,7 @@ type Move struct {
 	// Outcome is the outcome of the attempt whose worker died. It is empty if the attempt never started;
 	// the next attempt then reuses its number.
 	Outcome task.Outcome
+	Started int64 // when the attempt whose worker died started or else was assigned, in Unix ms; 0 if unknown
 	Charged int   // attempts that count against the task's retries, excluding this attempt
 	Deaths  int   // workers that died with the task, including this one
 	Version int32 // the expected version of the assignment znode that is deleted

@@ -19,6 +19,7 @@ type lossRecovery struct {
 type lostUnit struct {
 	assignmentKey
 	assignment task.Assignment
+	assignedAt time.Time
 	version    int32      // the assignment's znode version
 	charged    int        // earlier attempts that count against the task's retries
 	cancelled  bool       // the worker had been ordered to stop the unit
@@ -169,7 +170,7 @@ func (b *Board) assignedRead(q Question, r *record, a Answer) {
 	default:
 		b.recovery.lost = append(b.recovery.lost, lostUnit{
 			assignmentKey: assignmentKey{q.Unit, q.Worker}, assignment: a.Assignment, version: a.Version,
-			charged: a.Charged, cancelled: a.Cancelled, once: a.Spec.AtMostOnce,
+			charged: a.Charged, cancelled: a.Cancelled, once: a.Spec.AtMostOnce, assignedAt: a.AssignedAt,
 		})
 	}
 }
@@ -225,7 +226,7 @@ func (p *planner) recoverTask(l lostUnit, w *worker, r *record) Move {
 		m.Kind, m.Deaths, m.Renamed = CancelLost, int(r.deaths), true
 		return m
 	}
-	m.Outcome = w.excuse(r, l.outcome())
+	m.Outcome, m.Started = w.excuse(r, l.outcome()), max(0, l.assignment.Started, l.assignedAt.UnixMilli())
 	after := *r
 	after.charge(m.Outcome)
 	m.Deaths = int(after.deaths)

@@ -13,13 +13,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/client"
 	"github.com/mwqueue/mw/internal/auth"
 	"github.com/mwqueue/mw/internal/testenv"
-	"github.com/mwqueue/mw/local"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
 	"github.com/santhosh-tekuri/jsonschema/v6"
@@ -48,7 +46,7 @@ func must[T any](v T, err error) T {
 // and every accepted request, against the OpenAPI document.
 type fixture struct {
 	t      testing.TB
-	queue  *local.Queue
+	queue  testQueue
 	server *Server
 	url    string
 	http   *http.Client
@@ -73,14 +71,13 @@ func newFixture(t testing.TB) *fixture { return newFixtureWithStore(t, t.TempDir
 // newFixtureWithStore is like newFixture. If the store's directory is "", the cluster has no blob store.
 func newFixtureWithStore(t testing.TB, store string) *fixture {
 	f := &fixture{t: t, tokens: make(map[string]string)}
-	f.queue = must(local.Open(local.Config{
-		Dir: t.TempDir(), Store: store, Slots: 8, SessionTimeout: time.Minute, Guard: []string{must(os.Executable()), "guard"},
+	f.queue = startQueue(t, store, worker.Config{
+		Slots: 8, Guard: []string{must(os.Executable()), "guard"},
 		Handlers: map[string]worker.Handler{
 			"echo": func(_ context.Context, t worker.Task) ([]byte, error) { return nil, t.SetResult(t.Payload) },
 			"fail": func(_ context.Context, t worker.Task) ([]byte, error) { return nil, fmt.Errorf("%s", t.Payload) },
 		},
-	}))
-	background(t, f.queue.Run)
+	})
 	f.server, f.url, _ = f.serve(Config{})
 	f.http = &http.Client{Transport: &validator{t: t, server: f.server, next: &http.Transport{DisableKeepAlives: true}}}
 	for _, token := range []auth.Token{

@@ -41,6 +41,7 @@ var samples = map[string]sample{
 	"submitTasks":         {body: `{"run":"true","after":"ID"}`},
 	"submitWorkflow":      {body: `{"tasks":{"a":{"run":"true","after":"ID"},"b":{"run":"true","after":"a"}}}`},
 	"submitWorkflowSpec":  {body: `{"workflow":{"plan":[{"name":"a","spec":{"shell":"true","after":[{"task":"ID"}]}}]}}`},
+	"getGraph":            {target: "workflow"},
 	"listSteps":           {target: "workflow"},
 	"backfill":            {body: `{"from":"2020-01-01T00:00:00Z","to":"2020-01-02T00:00:00Z","dry_run":true}`},
 	"resumeTask":          {target: "new failed", body: `{}`},

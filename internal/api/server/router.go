@@ -18,6 +18,7 @@ import (
 	"github.com/mwqueue/mw/internal/auth"
 	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/webui"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -103,6 +104,9 @@ func register[In any](s *Server, op api.Operation, serve func(context.Context, *
 		ctx, cancel := context.WithCancelCause(r.Context())
 		defer cancel(nil)
 		c := &call{Server: s, w: w, r: r}
+		if cookie, err := r.Cookie(api.DownloadCookie); err == nil && op.Media != "" && r.Method == http.MethodGet && r.Header.Get("Authorization") == "" {
+			r.Header.Set("Authorization", "Bearer "+cookie.Value)
+		}
 		grant, err := s.authenticate(ctx, r)
 		if err == nil && !s.requests.tryAcquire(grant.Owner, 1) {
 			w.Header().Set("Connection", "close")
@@ -126,6 +130,9 @@ func register[In any](s *Server, op api.Operation, serve func(context.Context, *
 }
 
 func (s *Server) authenticate(ctx context.Context, r *http.Request) (*auth.Grant, error) {
+	if s.cfg.Identity != nil {
+		return auth.NewGrant(*s.cfg.Identity), nil
+	}
 	scheme, secret, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if secret = strings.TrimSpace(secret); !strings.EqualFold(scheme, "Bearer") || secret == "" {
 		return nil, fmt.Errorf(`%w: send the header "Authorization: Bearer TOKEN"; "mw token create" issues tokens`, auth.ErrUnauthenticated)
@@ -174,7 +181,7 @@ func (c *call) problem(ctx context.Context, err error) *api.Problem {
 	return api.NewProblem(err)
 }
 
-// ServeHTTP serves the API. It ignores a path prefix before /v1/, so a reverse proxy need not
+// ServeHTTP serves the API and the web UI. It ignores a path prefix before /v1/, so a reverse proxy need not
 // remove one.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer s.recoverPanic(w, r)
@@ -189,9 +196,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if i := strings.Index(r.URL.EscapedPath(), "/v1/"); i > 0 {
 		http.StripPrefix(r.URL.EscapedPath()[:i], s.mux).ServeHTTP(w, r)
-		return
+	} else if i == 0 || !webui.Serve(w, r) {
+		s.mux.ServeHTTP(w, r)
 	}
-	s.mux.ServeHTTP(w, r)
 }
 
 func (s *Server) recoverPanic(w http.ResponseWriter, r *http.Request) {

@@ -28,6 +28,7 @@ import (
 	"github.com/mwqueue/mw/internal/auth"
 	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/ops/dashboard"
 	"github.com/mwqueue/mw/submit"
 	"github.com/rs/zerolog"
 )
@@ -48,6 +49,10 @@ type Config struct {
 	// more than MaxRequests. Default: 20,000.
 	MaxRequests int
 
+	// Identity, if set, is the caller of all requests, which then need no token. Whoever uses the server
+	// as a handler must authenticate the requests.
+	Identity *auth.Token
+
 	// WorkerHTTP fetches output from workers; see [submit.Config].HTTP. Only tests set it.
 	WorkerHTTP *http.Client
 
@@ -62,6 +67,8 @@ type Server struct {
 	sessions *coordinator.Client // for the records that are not part of the queue, such as tokens
 	tokens   auth.Store
 	verifier *auth.Verifier
+
+	dashboard *dashboard.Service
 
 	mux        *http.ServeMux
 	operations []api.Operation // the source of the OpenAPI document and of the test of the roles
@@ -90,6 +97,7 @@ func New(cfg Config) (*Server, error) {
 		bodies:   newQuota(bodyBudget+bodyBudget/3, bodyBudget),
 		requests: newQuota(int64(cfg.MaxRequests), int64(cfg.MaxRequests-cfg.MaxRequests/4)),
 	}
+	s.dashboard = dashboard.New(s.queue, sessions)
 	s.mux.HandleFunc("/", s.notFound)
 	s.mux.HandleFunc("GET "+api.OpenAPIPath, s.serveOpenAPI())
 	s.routeSubmit()
@@ -103,6 +111,7 @@ func New(cfg Config) (*Server, error) {
 	s.routeArrays()
 	s.routeEvents()
 	s.routeCluster()
+	s.routeDashboard()
 	s.routeSchedules()
 	s.routeTokens()
 	s.routeSecrets()
@@ -111,14 +120,20 @@ func New(cfg Config) (*Server, error) {
 	return s, nil
 }
 
+// Close releases the server's sessions. [Server.Run] calls it, so only a server that is used as a
+// handler needs to be closed.
+func (s *Server) Close() error {
+	s.dashboard.Close()
+	return errors.Join(s.queue.Close(), s.sessions.Close())
+}
+
 // shutdownGrace is how long interrupted requests get to send their errors.
 const shutdownGrace = 2 * time.Second
 
 // Run serves requests until ctx is done. It then interrupts the requests in progress, so that
 // their clients continue on another master.
 func (s *Server) Run(ctx context.Context) error {
-	defer s.sessions.Close()
-	defer s.queue.Close()
+	defer s.Close()
 	requests, interrupt := context.WithCancelCause(context.WithoutCancel(ctx))
 	var wg sync.WaitGroup
 	defer wg.Wait()

@@ -30,7 +30,7 @@ import (
 func apiListenFlag() cli.Flag {
 	return &cli.StringFlag{
 		Name: "api-listen", Value: "127.0.0.1",
-		Usage: "serve the HTTP API on `HOST[:PORT]`, or none; the default port is " + api.DefaultPort + ", or a free port if that one is taken",
+		Usage: "serve the HTTP API and the web UI on `HOST[:PORT]`, or none; the default port is " + api.DefaultPort + ", or a free port if that one is taken",
 	}
 }
 

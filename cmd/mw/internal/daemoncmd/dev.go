@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
+	"github.com/mwqueue/mw/internal/webui"
 	"github.com/mwqueue/mw/local"
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
@@ -140,6 +141,7 @@ func printDev(w io.Writer, cfg local.Config, addr, page, file string, api connec
 	fmt.Fprintf(w, "data      %s\n", cfg.Dir)
 	if api.URL != "" {
 		fmt.Fprintf(w, "API       %s\ntoken     %s\n", api.URL, api.Token)
+		page = webui.SignInLink(api.URL, api.Token)
 	}
 	fmt.Fprintf(w, "web UI    %s\n\nIn another terminal:\n", page)
 	if saved, _ := connect.ReadLogin(connect.LoginPath()); addr != "127.0.0.1:2181" || saved.URL != "" {
@@ -152,6 +154,7 @@ func printDev(w io.Writer, cfg local.Config, addr, page, file string, api connec
    mw submit --detach 'sleep 30; echo done'
    mw ps
    mw workers
+   mw ui                        open the web UI
    mw doctor                    diagnose problems
 
 Press Ctrl-C here to stop everything.

@@ -32,10 +32,9 @@ tasks to the history.
 For high availability, run several masters. They elect a leader, and a standby
 takes over when the leader stops or dies.
 
-Each master serves the web UI and logs a sign-in link for it. A link works once;
-the master then logs a new one.
-
-Each master also serves the HTTP API, which requires a token from "mw token".
+Each master serves the HTTP API and the web UI on --api-listen. Both require a
+token from "mw token"; "mw ui" opens the UI. The UI is also available on
+--listen, with a one-time sign-in link from the master's log.
 
 A master stores nothing on disk. On SIGTERM, SIGHUP or Ctrl-C it hands over to a
 standby and exits.
@@ -80,7 +79,8 @@ Examples:
 			}
 			defer stopAPI()
 			if url != "" {
-				cfg.Log.Info().Str("url", url).Msg("serving the HTTP API")
+				m.AdvertiseAPI(url)
+				cfg.Log.Info().Str("url", url).Msg("serving the HTTP API and the web UI")
 			}
 			page, err := servePage(m, cfg) // Start the web UI last, because servePage logs the sign-in link.
 			if err != nil {

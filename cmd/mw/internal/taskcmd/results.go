@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -18,7 +17,6 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/task/array"
 	"github.com/urfave/cli/v2"
 )
 
@@ -203,46 +201,6 @@ func (r *rowReader) all(ctx context.Context) iter.Seq2[ops.ElementResult, error]
 	}
 }
 
-// resultCells returns the column names and cells of a row. If a column of the array's input values
-// has the same name as a built-in column, the built-in column gets the prefix "mw_".
-func resultCells(r ops.ElementResult, usage bool) (names, cells []string, err error) {
-	names, cells, err = array.Columns(r.Value)
-	own := []string{"element", "state", "exit", "seconds", "worker", "result"}
-	if usage {
-		own = append(own, usageColumns...)
-	}
-	for i, name := range own {
-		if slices.Contains(names, name) {
-			own[i] = "mw_" + name
-		}
-	}
-	seconds := ""
-	if r.Seconds != nil {
-		seconds = strconv.FormatFloat(*r.Seconds, 'f', 3, 64)
-	}
-	names = slices.Concat(own[:1], names, own[1:])
-	cells = slices.Concat([]string{strconv.Itoa(r.Element)}, cells, []string{r.State, view.ExitText(r.Exit), seconds, r.Worker, strings.TrimRight(string(r.Result), "\r\n")})
-	if usage {
-		cells = append(cells, usageCells(r)...)
-	}
-	return names, cells, err
-}
-
-// usageColumns names the cells that usageCells returns. Memory is in bytes.
-var usageColumns = []string{"cpu_seconds", "cpus", "peak_memory", "mem"}
-
-func usageCells(r ops.ElementResult) []string {
-	cells := make([]string, len(usageColumns))
-	if r.PeakMemory > 0 {
-		cells[0], cells[1] = strconv.FormatFloat(float64(r.CPUMillis)/1000, 'f', 3, 64), strconv.Itoa(task.Demand{Needs: r.Needs}.Slots())
-		cells[2] = strconv.FormatInt(r.PeakMemory, 10)
-	}
-	if n := r.Needs[task.Memory]; n > 0 {
-		cells[3] = strconv.FormatInt(n, 10)
-	}
-	return cells
-}
-
 // cellsOf yields the header, followed by the cells of each row. It fails if a row has different
 // columns than the first.
 func cellsOf(rows iter.Seq2[ops.ElementResult, error], usage bool) iter.Seq2[[]string, error] {
@@ -251,7 +209,7 @@ func cellsOf(rows iter.Seq2[ops.ElementResult, error], usage bool) iter.Seq2[[]s
 		for r, err := range rows {
 			var names, cells []string
 			if err == nil {
-				names, cells, err = resultCells(r, usage)
+				names, cells, err = r.Cells(usage)
 			}
 			switch {
 			case err != nil:
@@ -275,7 +233,7 @@ func writeCells(w *csv.Writer, rows iter.Seq2[[]string, error]) error {
 	defer w.Flush()
 	for cells, err := range rows {
 		if err == nil {
-			err = w.Write(escapeFormulas(cells))
+			err = w.Write(ops.EscapeFormulas(cells))
 		}
 		if err != nil {
 			return err
@@ -283,20 +241,6 @@ func writeCells(w *csv.Writer, rows iter.Seq2[[]string, error]) error {
 	}
 	w.Flush()
 	return w.Error()
-}
-
-// escapeFormulas prevents CSV injection by prefixing ' to cells that a spreadsheet would evaluate
-// as formulas. Numbers are left unchanged.
-func escapeFormulas(cells []string) []string {
-	for i, cell := range cells {
-		if cell == "" || !strings.Contains("=+-@\t\r\n", cell[:1]) {
-			continue
-		}
-		if _, err := strconv.ParseFloat(cell, 64); err != nil {
-			cells[i] = "'" + cell
-		}
-	}
-	return cells
 }
 
 // table prints up to maxTableRows rows as a table.
@@ -314,7 +258,7 @@ func (r *rowReader) table(c *cli.Context) error {
 			}
 			n := len(l.Header)
 			if c.Bool("usage") {
-				n -= len(usageColumns)
+				n -= len(ops.UsageColumns)
 			}
 			l.Optional = []string{l.Header[n-2], l.Header[n-3], l.Header[n-4], l.Header[n-1]} // worker, seconds, exit, result
 		default:

@@ -7,6 +7,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -34,8 +35,9 @@ func TopCommand() *cli.Command {
 refreshes them continuously.
 
 Press ? to list all keys. / filters the rows, Enter shows a task's output or why
-it is waiting, c cancels a task, d drains a worker, and q quits. Cancel, retry,
-drain and pause ask for confirmation.
+it is waiting, c cancels a task, d drains a worker, and q quits. Enter on an
+array or workflow lists its elements or steps. Cancel, retry, drain and pause
+ask for confirmation.
 
 The dashboard shows the assigned tasks (up to 5,000), the next waiting tasks,
 the newest tasks and the latest failures. Use "mw ps" to find other tasks.
@@ -96,7 +98,11 @@ const (
 	topEnded
 	topWorkers
 	topQueues
+	topOpened
 )
+
+// errorColumn shows why a task failed.
+var errorColumn = top.Column{Title: "ERROR", Most: 36, Rare: true}
 
 // A dashboard supplies the data and actions of "mw top".
 type dashboard struct {
@@ -104,6 +110,10 @@ type dashboard struct {
 	monitor ops.Monitor
 	servers string
 	polled  bool
+
+	mu       sync.Mutex       // protects the fields below
+	opened   task.ID          // the array or workflow in the table "opened"
+	openable map[task.ID]bool // the displayed arrays and workflows
 }
 
 func newDashboard(client ops.Queue, servers string) *dashboard {
@@ -119,7 +129,7 @@ func (w *dashboard) sheets() []top.Sheet {
 	command := top.Column{Title: "COMMAND"}
 	wideWorker, wideQueue := worker, queue // variants that are hidden on narrow terminals
 	wideWorker.From, wideQueue.From = 100, 100
-	ended := []top.Column{id, {Title: "STATE", Most: 20}, {Title: "EXIT", Right: true, Rare: true}, {Title: "ENDED", Right: true}, {Title: "TOOK", Right: true, From: 90}, attempts, wideWorker, queue, command}
+	ended := []top.Column{id, {Title: "STATE", Most: 20}, {Title: "EXIT", Right: true, Rare: true}, {Title: "ENDED", Right: true}, {Title: "TOOK", Right: true, From: 90}, attempts, wideWorker, queue, errorColumn, command}
 	return []top.Sheet{
 		topRunning: {
 			Name: "running", Empty: "No running tasks.", Sort: 2, Down: true, Actions: w.runningActions(),
@@ -146,6 +156,7 @@ func (w *dashboard) sheets() []top.Sheet {
 			Name: "queues", Empty: "No queues.", Actions: w.queueActions(),
 			Columns: []top.Column{{Title: "QUEUE", Most: 40}, {Title: "STATE"}, {Title: "ASSIGNED", Right: true}, {Title: "WAITING", Right: true}, {Title: "LIMIT", Right: true}, {Title: "WEIGHT"}},
 		},
+		topOpened: w.openedSheet(),
 	}
 }
 
@@ -161,13 +172,14 @@ func (w *dashboard) poll(ctx context.Context) (top.Data, error) {
 		return top.Data{}, fmt.Errorf("%s", cmdline.ErrorText(err))
 	}
 	d := topData(o, w.servers, time.Now())
+	d.Sheets[topOpened] = w.pollOpened(ctx, o.Tasks)
 	d.Soon = !w.polled // Poll again soon: the second poll finds older failures.
 	w.polled = true
 	return d, nil
 }
 
 func topData(o ops.Overview, servers string, now time.Time) top.Data {
-	d := top.Data{Title: "mw top   " + servers + "   " + now.Format("15:04:05"), Sheets: make([]top.Rows, topQueues+1)}
+	d := top.Data{Title: "mw top   " + servers + "   " + now.Format("15:04:05"), Sheets: make([]top.Rows, topOpened+1)}
 	if !o.Leads {
 		d.Title += "   no active master: no tasks will start (mw master)"
 	}
@@ -178,19 +190,18 @@ func topData(o ops.Overview, servers string, now time.Time) top.Data {
 			d.Sheets[topEnded].All = append(d.Sheets[topEnded].All, row)
 		}
 	}
-	d.Meter.Name = "slots"
+	totals := o.Totals()
+	d.Meter = top.Meter{Name: "slots", Used: int(totals.Used[task.CPUs]), All: int(totals.Capacity[task.CPUs])}
 	for _, worker := range o.Workers {
-		d.Meter.All += worker.Slots
-		d.Meter.Used += min(worker.Slots, len(worker.Tasks))
 		d.Sheets[topWorkers].All = append(d.Sheets[topWorkers].All, topWorker(worker, now))
 	}
-	waiting := &d.Sheets[topWaiting]
 	for _, q := range o.Queues {
-		waiting.Count += q.Waiting
 		d.Sheets[topQueues].All = append(d.Sheets[topQueues].All, topQueue(q, o.Counted))
 	}
-	if n := len(waiting.All); n < waiting.Count {
-		waiting.Note = fmt.Sprintf("%d are shown", n)
+	d.Sheets[topRunning].Exact, d.Sheets[topRunning].Count = true, totals.Running
+	if waiting := &d.Sheets[topWaiting]; totals.Counted {
+		waiting.Exact, waiting.Count = true, totals.Waiting
+		waiting.Note = fmt.Sprintf("%d ready, %d scheduled, %d blocked, %d held", totals.Waiting, totals.Scheduled, totals.Blocked, totals.Held)
 	}
 	if o.Counted {
 		d.Facts = topRates(o)
@@ -243,6 +254,7 @@ func topTask(t ops.Task, origin task.ID, now time.Time) (sheet int, row top.Row)
 		number(tries, float64(t.Attempts))
 		text(console.TruncateMiddle(t.Worker, 24))
 		text(t.Spec.Queue)
+		text(t.Cause())
 		text(row.About)
 		return sheet, row
 	case t.Attempts > 0:

@@ -12,12 +12,13 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/top"
 )
 
 func (w *dashboard) runningActions() []top.Action {
 	return []top.Action{
-		{Key: top.KeyEnter, Help: "output", Page: true, Do: w.output},
+		{Key: top.KeyEnter, Help: "output", Page: true, Do: w.output, Open: w.open, To: topOpened},
 		{Key: "i", Help: "details", Page: true, Do: w.status},
 		{Key: "c", Help: "cancel", Ask: "Cancel %s?", Do: w.cancel},
 	}
@@ -25,7 +26,7 @@ func (w *dashboard) runningActions() []top.Action {
 
 func (w *dashboard) waitingActions() []top.Action {
 	return []top.Action{
-		{Key: top.KeyEnter, Help: "explain", Page: true, Do: w.why},
+		{Key: top.KeyEnter, Help: "explain", Page: true, Do: w.why, Open: w.open, To: topOpened},
 		{Key: "i", Help: "details", Page: true, Do: w.status},
 		{Key: "c", Help: "cancel", Ask: "Cancel %s?", Do: w.cancel},
 	}
@@ -33,7 +34,7 @@ func (w *dashboard) waitingActions() []top.Action {
 
 func (w *dashboard) endedActions() []top.Action {
 	return []top.Action{
-		{Key: top.KeyEnter, Help: "output", Page: true, Do: w.output},
+		{Key: top.KeyEnter, Help: "output", Page: true, Do: w.output, Open: w.open, To: topOpened},
 		{Key: "i", Help: "details", Page: true, Do: w.status},
 		{Key: "r", Help: "retry", Ask: "Retry %s?", Do: w.retry},
 	}
@@ -57,15 +58,10 @@ func (w *dashboard) queueActions() []top.Action {
 
 // output streams the task's output until the task finishes.
 func (w *dashboard) output(ctx context.Context, row top.Row, to io.Writer) error {
+	if array.IsSelection(row.ID) {
+		return w.elementOutput(ctx, row.ID, to)
+	}
 	id := task.ID(row.ID)
-	t, err := w.client.Describe(ctx, id, ops.Lookups{})
-	if err != nil {
-		return err
-	}
-	if t.Spec.Array != nil || t.Elements != nil {
-		_, err = fmt.Fprintf(to, "This task is a job array. Use \"mw logs %s\" for the elements' output and \"mw status %[1]s\" for their states.\n", id.Short())
-		return err
-	}
 	// Stdout and stderr share one view, so write whole lines only.
 	stdout, stderr := &console.LineWriter{W: to}, &console.LineWriter{W: to}
 	r, err := w.client.Follow(ctx, ops.Ref{ID: id}, submit.Follower{Stdout: stdout, Stderr: stderr, Attempt: func(n int, worker string) {

@@ -114,6 +114,7 @@ func LogoutCommand() *cli.Command {
 			if err := cmdline.NoArguments(c); err != nil {
 				return err
 			}
+			os.Remove(signInPagePath()) // The page from "mw ui" contains the token too. It rarely exists.
 			err := os.Remove(connect.LoginPath())
 			if errors.Is(err, fs.ErrNotExist) {
 				console.Notef("not logged in")

@@ -1,0 +1,194 @@
+package api
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/ops/dashboard"
+	"github.com/mwqueue/mw/internal/units"
+	"github.com/mwqueue/mw/task"
+)
+
+// These routes serve dashboards such as the web UI. The size of their responses is bounded.
+var (
+	SearchTasks = Call[SearchQuery, dashboard.SearchResult]{
+		Name: "searchTasks", Method: "GET", Path: "/v1/tasks/search", Role: auth.Viewer,
+		Summary: "Search and count tasks, and get one page of summaries",
+	}
+	GetMetrics = Call[MetricsQuery, dashboard.Metrics]{
+		Name: "getMetrics", Method: "GET", Path: "/v1/cluster/metrics", Role: auth.Viewer,
+		Summary: "Get the backlog, throughput, failures and waiting times over a period",
+	}
+	GetTimeline = Call[TimelineQuery, dashboard.Timeline]{
+		Name: "getTimeline", Method: "GET", Path: "/v1/cluster/timeline", Role: auth.Viewer,
+		Summary: "Get the attempts of each worker over a period",
+	}
+	ListProblems = Call[None, dashboard.ClusterProblems]{
+		Name: "listProblems", Method: "GET", Path: "/v1/cluster/problems", Role: auth.Viewer,
+		Summary: "List the current problems of the cluster, and recent failures",
+	}
+	ListMasters = Call[None, ops.Masters]{
+		Name: "listMasters", Method: "GET", Path: "/v1/cluster/masters", Role: auth.Viewer,
+		Summary: "List the active master and its standbys",
+	}
+	SearchWorkers = Call[WorkerQuery, dashboard.WorkerPage]{
+		Name: "searchWorkers", Method: "GET", Path: "/v1/cluster/workers", Role: auth.Viewer,
+		Summary: "Get one page of workers with their load and recent failures",
+	}
+	SearchSchedules = Call[ScheduleQuery, SchedulePage]{
+		Name: "searchSchedules", Method: "GET", Path: "/v1/cluster/schedules", Role: auth.Viewer,
+		Summary: "Get one page of schedules",
+	}
+	GetGraph = Call[GraphQuery, dashboard.WorkflowGraph]{
+		Name: "getGraph", Method: "GET", Path: "/v1/tasks/{id}/graph", Role: auth.Viewer,
+		Summary: "Get a workflow's graph and one page of its steps",
+	}
+	ListRuns = Call[RunsQuery, dashboard.RunGrid]{
+		Name: "listRuns", Method: "GET", Path: "/v1/schedules/{name}/runs", Role: auth.Viewer,
+		Summary: "Get a schedule's recent runs with the states of their steps",
+	}
+	GetElementMap = Call[ElementMapQuery, dashboard.ElementMap]{
+		Name: "getElementMap", Method: "GET", Path: "/v1/tasks/{id}/elements/map", Role: auth.Viewer,
+		Summary: "Count an array's elements by state, in cells of consecutive elements",
+	}
+	ExportElements = Download[ExportQuery]{
+		Name: "exportElements", Method: "GET", Path: "/v1/tasks/{id}/elements/csv", Role: auth.User, Own: true, Media: "text/csv",
+		Summary: "Download the values, states, results and resource usage of an array's elements as CSV",
+	}
+)
+
+// DownloadCookie names a cookie that can replace the Authorization header of a [Download]. A browser
+// cannot add a header to a download, so the web UI sets this cookie for one path and a few seconds.
+const DownloadCookie = "mw_download"
+
+// A PeriodQuery selects a range of time.
+type PeriodQuery struct {
+	From string `query:"from" doc:"An RFC 3339 time, or a duration before now such as 1h."`
+	To   string `query:"to" doc:"Like from. Default: now."`
+}
+
+// Times parses the query. A time is zero if its parameter is missing.
+func (q PeriodQuery) Times(now time.Time) (from, to time.Time, err error) {
+	parse := func(name, text string) (t time.Time) {
+		if text == "" {
+			return t
+		}
+		t, parseErr := time.Parse(time.RFC3339, text)
+		if ago, durationErr := units.ParseDuration(text); durationErr == nil && ago >= 0 {
+			t, parseErr = now.Add(-ago), nil
+		}
+		if parseErr != nil || t.Year() < 1971 || t.Year() > 2200 {
+			err = ops.InvalidError(fmt.Sprintf("%s is %.40q, want a time such as 2026-01-31T08:00:00Z or a duration such as 1h", name, text))
+		}
+		return t.UTC()
+	}
+	from, to = parse("from", q.From), parse("to", q.To)
+	return from, to, err
+}
+
+// Period parses the query. The default is the hour that ends at the parameter "to".
+func (q PeriodQuery) Period(now time.Time) (p dashboard.Period, err error) {
+	if p.From, p.To, err = q.Times(now); p.To.IsZero() {
+		p.To = now.UTC()
+	}
+	if p.From.IsZero() {
+		p.From = p.To.Add(-time.Hour)
+	}
+	if err == nil && p.To.Sub(p.From) < time.Millisecond {
+		err = ops.InvalidError("the period is empty: from must be earlier than to")
+	}
+	return p, err
+}
+
+// A SearchQuery filters tasks. Its period applies to the time of submission.
+type SearchQuery struct {
+	PeriodQuery
+	Text           string   `query:"q" doc:"Words that the name, command or error must contain, in any case, or an ID."`
+	States         []string `query:"state" doc:"States or groups, such as waiting, active, done or failed."`
+	Kind           string   `query:"kind" doc:"One of task, array and workflow."`
+	Owner          string   `query:"owner"`
+	Queue          string   `query:"queue"`
+	Worker         string   `query:"worker" doc:"The name or instance of a worker that ran an attempt."`
+	FailedOn       string   `query:"failed_on" doc:"Like worker, for attempts that failed, timed out or were lost."`
+	Labels         []string `query:"label" doc:"KEY or KEY=VALUE."`
+	Schedule       string   `query:"schedule"`
+	DependentsOf   task.ID  `query:"dependents_of" doc:"Select the tasks that depend on this task."`
+	DependenciesOf task.ID  `query:"dependencies_of" doc:"Select the tasks on which this task depends."`
+	RetryRoot      task.ID  `query:"retry_root" doc:"Select this task and all of its retries."`
+	Limit          int      `query:"limit" doc:"The size of a page, up to 500, or up to 10,000 with ids. Default: 50."`
+	Cursor         task.ID  `query:"cursor" doc:"The field next of the previous page."`
+	OnlyIDs        bool     `query:"ids" doc:"Return only the IDs."`
+}
+
+// Filter converts the query to a filter.
+func (q SearchQuery) Filter(now time.Time) (dashboard.Filter, error) {
+	from, to, err := q.Times(now)
+	return dashboard.Filter{
+		Text: q.Text, States: q.States, Labels: q.Labels, Kind: q.Kind, Owner: q.Owner, Queue: q.Queue, Schedule: q.Schedule, Worker: q.Worker, FailedOn: q.FailedOn,
+		DependentsOf: q.DependentsOf, DependenciesOf: q.DependenciesOf, RetryRoot: q.RetryRoot, From: from, To: to, Cursor: q.Cursor, Limit: q.Limit, OnlyIDs: q.OnlyIDs,
+	}, err
+}
+
+// A MetricsQuery selects a period and a queue.
+type MetricsQuery struct {
+	PeriodQuery
+	Queue string `query:"queue" doc:"Default: all queues."`
+}
+
+// A TimelineQuery selects the lanes of a timeline.
+type TimelineQuery struct {
+	MetricsQuery
+	Worker string `query:"worker" doc:"A part of the worker's name."`
+	Exact  bool   `query:"exact" doc:"The parameter worker is the whole name."`
+	Offset int    `query:"offset" doc:"The number of lanes to skip. A page has 20 lanes."`
+}
+
+// A WorkerQuery selects a page of workers.
+type WorkerQuery struct {
+	Text   string `query:"q" doc:"A part of the worker's name, host, state or labels."`
+	Exact  bool   `query:"exact" doc:"The parameter q is the whole name."`
+	Offset int    `query:"offset" doc:"The number of workers to skip. A page has 50 workers."`
+}
+
+// A ScheduleQuery selects a page of schedules.
+type ScheduleQuery struct {
+	Text   string `query:"q" doc:"A part of the schedule's name or owner."`
+	Offset int    `query:"offset" doc:"The number of schedules to skip. A page has 50 schedules."`
+}
+
+// A SchedulePage is one page of schedules.
+type SchedulePage struct {
+	Schedules []ops.Schedule `json:"schedules"`
+	Total     int            `json:"total"`
+}
+
+// A GraphQuery selects a workflow and a page of its steps.
+type GraphQuery struct {
+	TaskPath
+	Text   string    `query:"q" doc:"A part of the step's name."`
+	Group  ops.Group `query:"group" doc:"One of waiting, active, done, failed and closed."`
+	Node   *int      `query:"node" doc:"The position of a node of the graph."`
+	Offset int       `query:"offset" doc:"The number of steps to skip. A page has 50 steps."`
+}
+
+// A RunsQuery selects a part of a schedule's grid of runs and steps.
+type RunsQuery struct {
+	Name   string  `path:"name"`
+	Cursor task.ID `query:"cursor" doc:"The field next of the previous page. A page has 20 runs."`
+	Offset int     `query:"offset" doc:"The number of steps to skip. A page has 50 steps."`
+}
+
+// An ElementMapQuery selects consecutive elements.
+type ElementMapQuery struct {
+	TaskPath
+	From  int `query:"from" doc:"The position of the first element, starting at 0."`
+	Count int `query:"count" doc:"Default: all remaining elements."`
+}
+
+// An ExportQuery selects the elements to export.
+type ExportQuery struct {
+	RefQuery
+	Select []string `query:"select" doc:"Element numbers, ranges such as 10-20, or states such as failed. Default: all."`
+}

@@ -1,0 +1,363 @@
+package dashboard
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+	"unique"
+
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/jobscript"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+const (
+	maxIndexed  = 250_000 // tasks; each takes about 500 bytes
+	maxText     = 240     // bytes of a command or an error
+	maxAttempts = 20      // attempts per task
+	maxSamples  = 240     // progress samples per array
+	maxMarks    = 5000    // worker events
+)
+
+// These are the kinds of tasks.
+const (
+	KindTask     = "task"
+	KindArray    = "array"
+	KindWorkflow = "workflow"
+)
+
+// An index is a compact copy of the queue. It does no I/O and is not safe for concurrent use.
+type index struct {
+	byID      map[task.ID]*entry
+	order     []*entry // oldest first; valid unless unsorted is set
+	unsorted  bool
+	retriedAs map[task.ID]task.ID // the newest retry that replaces each task
+	marks     []Mark              // worker events, in order of arrival
+
+	loading, truncated bool
+
+	overview ops.Overview          // the last poll
+	active   map[task.ID]*ops.Task // the assigned tasks of the last poll
+}
+
+// A millis is a time in Unix milliseconds, or 0 for none. It is a third of the size of a time.Time.
+type millis int64
+
+func millisOf(t time.Time) millis {
+	if t.IsZero() {
+		return 0
+	}
+	return millis(t.UnixMilli())
+}
+
+func (m millis) time() time.Time {
+	if m == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(int64(m)).UTC()
+}
+
+// An entry holds what the index keeps of one task.
+type entry struct {
+	id                        task.ID
+	name, command             string
+	kind, owner, queue, state string // The state of an assigned task is "waiting"; see index.active.
+	how                       string // how the last attempt failed; visible to everybody
+	cause                     string // why the last attempt failed; private
+	submitted, starts, ended  millis
+	again                     millis
+	attempts                  []attempt
+	*relations                // never nil, but most tasks share noRelations
+	array                     *arrayProgress
+}
+
+// relations holds the fields that most tasks lack.
+type relations struct {
+	schedule                           string
+	scheduledAt                        millis
+	stepOf, retryOf, retryRoot, hookOf task.ID
+	after                              []task.ID
+	labels                             map[string]string
+}
+
+var noRelations = new(relations)
+
+type attempt struct {
+	number         int
+	worker         string
+	outcome        task.Outcome
+	started, ended millis // The start is 0 if it was not recorded.
+}
+
+func (a attempt) failed() bool {
+	return a.outcome == task.OutcomeFailed || a.outcome == task.OutcomeTimedOut
+}
+
+type arrayProgress struct {
+	counts  array.Counts
+	samples []sample // oldest first
+}
+
+// A sample counts the finished elements of an array at one time.
+type sample struct {
+	at                  millis
+	done, failed, ended int
+}
+
+func newIndex() *index {
+	return &index{byID: make(map[task.ID]*entry), retriedAs: make(map[task.ID]task.ID), loading: true}
+}
+
+func (x *index) coverage() Coverage { return Coverage{len(x.byID), x.loading, x.truncated} }
+
+// intern makes equal strings share their memory.
+func intern[S ~string](s S) S { return unique.Make(s).Value() }
+
+// shorten returns a copy of at most maxText bytes.
+func shorten(text string) string {
+	if len(text) <= maxText {
+		return strings.Clone(text)
+	}
+	n := maxText
+	for n > 0 && !utf8.RuneStart(text[n]) {
+		n--
+	}
+	return text[:n] + "…"
+}
+
+func kindOf(spec task.Spec, elements *array.Counts) string {
+	switch {
+	case spec.Workflow != nil:
+		return KindWorkflow
+	case spec.Array != nil || elements != nil:
+		return KindArray
+	}
+	return KindTask
+}
+
+// commandOf returns a task's command without its name and without a handler's private argument.
+func commandOf(spec task.Spec) string {
+	if spec.Workflow != nil {
+		return ""
+	}
+	spec.Name, spec.Payload = "", nil
+	return shorten(jobscript.Text(spec))
+}
+
+// put adds or updates a task. The attempts may be incomplete. It keeps earlier attempts that it has
+// seen, because the history stores only the last attempt.
+func (x *index) put(t submit.Task, attempts []submit.Attempt, now time.Time) {
+	e := x.byID[t.ID]
+	switch {
+	case t.Spec.Control != "" || e != nil && e.ended != 0 && t.Ended.IsZero(): // The second case is a stale read.
+		return
+	case e == nil:
+		e = &entry{id: t.ID}
+		x.byID[t.ID] = e
+		if n := len(x.order); n > 0 && task.CompareIDs(x.order[n-1].id, t.ID) > 0 {
+			x.unsorted = true
+		}
+		x.order = append(x.order, e)
+	}
+	if !t.SpecGone || e.relations == nil {
+		e.setSpec(t)
+	}
+	if e.state = intern(t.State); t.Ended.IsZero() && t.State != submit.StateHeld && t.State != submit.StateUnreadable {
+		e.state = submit.StateWaiting
+	}
+	e.submitted, e.ended, e.again = millisOf(t.Submitted), millisOf(t.Ended), millisOf(t.Again)
+	e.starts = millisOf(t.Spec.Starts(t.Submitted))
+	if t.Attempts > 0 && t.Last.Outcome != "" {
+		attempts = append(attempts, submit.Attempt{Number: t.Attempts, Attempt: t.Last})
+		if e.how, e.cause = "", shorten(ops.Cause(t.Last)); e.cause != "" {
+			e.how = intern(t.Last.How())
+		}
+	}
+	for _, a := range attempts {
+		e.addAttempt(attempt{a.Number, intern(a.Worker), intern(a.Outcome), millisOf(a.Started), millisOf(a.Ended)})
+	}
+	if e.kind == KindArray {
+		e.setElements(t.Spec.Array, t.Elements, now)
+	}
+	if of := e.retryOf; of != "" && (x.retriedAs[of] == "" || task.CompareIDs(e.id, x.retriedAs[of]) > 0) {
+		x.retriedAs[of] = e.id
+	}
+}
+
+func (e *entry) setSpec(t submit.Task) {
+	s := t.Spec
+	e.name, e.command, e.kind = shorten(s.Name), commandOf(s), kindOf(s, t.Elements)
+	e.owner, e.queue, e.relations = intern(s.Owner), intern(s.QueueName()), noRelations
+	r := relations{schedule: s.Schedule, scheduledAt: millisOf(s.ScheduledAt), stepOf: s.StepOf, retryOf: s.RetryOf, retryRoot: s.RetryRoot, hookOf: s.HookOf, labels: s.Labels}
+	for _, a := range s.After {
+		r.after = append(r.after, a.Task)
+	}
+	if r.schedule != "" || cmp.Or(r.stepOf, r.retryOf, r.retryRoot, r.hookOf) != "" || len(r.after)+len(r.labels) > 0 {
+		e.relations = new(r)
+	}
+}
+
+func (e *entry) addAttempt(a attempt) {
+	i, found := slices.BinarySearchFunc(e.attempts, a, func(a, b attempt) int { return a.number - b.number })
+	if !found {
+		e.attempts = slices.Insert(e.attempts, i, a)
+	}
+	if len(e.attempts) > maxAttempts { // The first attempt stays, because it ends the task's waiting time.
+		e.attempts = slices.Delete(e.attempts, 1, 2)
+	}
+}
+
+// setElements records an array's progress. The counts are nil if they were not read.
+func (e *entry) setElements(shape *task.Array, counts *array.Counts, now time.Time) {
+	if e.array == nil {
+		if e.array = new(arrayProgress); shape != nil {
+			e.array.counts.Left = shape.Count
+		}
+	}
+	if counts == nil {
+		return
+	}
+	p := e.array
+	s := sample{cmp.Or(e.ended, millisOf(now)), counts.Done, counts.Failures(), counts.All() - counts.Left}
+	if n := len(p.samples); n > 0 && (s.ended < p.samples[n-1].ended || s.at == p.samples[n-1].at && s.ended == p.samples[n-1].ended) {
+		return
+	}
+	p.counts = *counts
+	p.counts.ResultsStored, p.counts.Deaths = 0, nil
+	p.samples = append(slices.DeleteFunc(p.samples, func(old sample) bool { return old.at >= s.at }), s)
+	if len(p.samples) > maxSamples { // Drop every second sample, but never the newest.
+		kept := p.samples[:0]
+		for i := (len(p.samples) - 1) % 2; i < len(p.samples); i += 2 {
+			kept = append(kept, p.samples[i])
+		}
+		p.samples = kept
+	}
+}
+
+// remove forgets a task that was deleted.
+func (x *index) remove(id task.ID) {
+	if e := x.byID[id]; e != nil {
+		delete(x.byID, id)
+		delete(x.retriedAs, id)
+		if x.retriedAs[e.retryOf] == id {
+			delete(x.retriedAs, e.retryOf)
+		}
+		x.unsorted = true
+	}
+}
+
+// entries returns all entries, oldest first. It also evicts the oldest tasks if there are too many.
+func (x *index) entries() []*entry {
+	if x.unsorted {
+		x.order = slices.DeleteFunc(x.order, func(e *entry) bool { return x.byID[e.id] != e })
+		slices.SortFunc(x.order, func(a, b *entry) int { return task.CompareIDs(a.id, b.id) })
+	}
+	if extra := len(x.order) - maxIndexed; extra > 0 {
+		for _, e := range x.order[:extra] {
+			x.remove(e.id)
+		}
+		x.order, x.truncated = slices.Delete(x.order, 0, extra), true
+	}
+	x.unsorted = false
+	return x.order
+}
+
+// setOverview stores a poll. It returns the tasks that must be reread: new tasks, and tasks that have
+// finished or moved since the previous poll.
+func (x *index) setOverview(o ops.Overview, now time.Time) (changed []task.ID) {
+	active := make(map[task.ID]*ops.Task)
+	for i := range o.Tasks {
+		t := &o.Tasks[i]
+		e := x.byID[t.ID]
+		if t.Group == ops.GroupActive {
+			active[t.ID] = t
+		}
+		switch {
+		case e == nil || e.ended == 0 && (!t.Ended.IsZero() || t.Attempts > e.lastAttempt().number):
+			changed = append(changed, t.ID)
+		case e.ended == 0 && e.array != nil:
+			e.setElements(nil, t.Elements, now)
+		}
+	}
+	for id := range x.active {
+		if active[id] == nil {
+			changed = append(changed, id)
+		}
+	}
+	for _, t := range o.Tasks {
+		if of := t.Spec.StepOf; of != "" && t.Group == ops.GroupActive && active[of] == nil {
+			active[of] = &ops.Task{Phase: submit.StateRunning}
+		}
+	}
+	x.overview, x.active = o, active
+	return changed
+}
+
+func (x *index) addMark(m Mark) {
+	if !slices.ContainsFunc(x.marks[max(0, len(x.marks)-1000):], func(old Mark) bool { return old.Instance == m.Instance && old.Kind == m.Kind && old.At.Equal(m.At) }) {
+		x.marks = append(x.marks[max(0, len(x.marks)-maxMarks):], m)
+	}
+}
+
+func (e *entry) lastAttempt() (a attempt) {
+	if n := len(e.attempts); n > 0 {
+		a = e.attempts[n-1]
+	}
+	return a
+}
+
+// assigned returns the polled view of an unfinished task that has a worker, or nil.
+func (x *index) assigned(e *entry) *ops.Task {
+	if e.ended != 0 {
+		return nil
+	}
+	return x.active[e.id]
+}
+
+// readyAt returns when a task became ready to start, or 0 if it is held, scheduled or blocked.
+func (x *index) readyAt(e *entry, now millis) millis {
+	at := max(e.submitted, e.starts)
+	for _, id := range e.after {
+		if dependency := x.byID[id]; dependency != nil {
+			if dependency.ended == 0 {
+				return 0
+			}
+			at = max(at, dependency.ended)
+		}
+	}
+	if e.state == submit.StateHeld || e.starts > max(now, e.submitted) {
+		return 0
+	}
+	return at
+}
+
+// These states refine "waiting" and "done" in a [TaskRow].
+const (
+	StateScheduled = "scheduled" // The task waits for its start time or for the end of a backoff.
+	StateBlocked   = "blocked"   // The task waits for its dependencies.
+)
+
+// stateOf returns the state and the group that lists display.
+func (x *index) stateOf(e *entry, now millis) (string, ops.Group) {
+	switch t := x.assigned(e); {
+	case t != nil:
+		return t.Phase, ops.GroupActive
+	case e.state == submit.StateWaiting && max(e.starts, e.again) > max(now, e.submitted):
+		return StateScheduled, ops.GroupWaiting
+	case e.state == submit.StateWaiting && x.readyAt(e, now) == 0:
+		return StateBlocked, ops.GroupWaiting
+	case e.ended == 0:
+		return e.state, ops.GroupWaiting
+	case e.state == string(task.StatusDone):
+		return e.state, ops.GroupDone
+	case x.retriedAs[e.id] != "":
+		return submit.StateRetried, ops.GroupRetried
+	case task.Status(e.state).IsFailure():
+		return e.state, ops.GroupFailed
+	}
+	return e.state, ops.GroupClosed
+}

@@ -1,0 +1,191 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+const (
+	failurePeriod = 24 * time.Hour   // how long a failed task counts as a problem
+	stuckAfter    = 30 * time.Second // how long a task must wait before its reason is examined
+	maxProblems   = 50
+	maxStuck      = 5 // queues whose oldest waiting task is examined
+	minFailures   = 5 // failures without a success that make a worker a problem
+)
+
+// A ClusterProblem is a condition that needs attention.
+type ClusterProblem struct {
+	Severity string    `json:"severity" doc:"Either error or warning."`
+	Subject  string    `json:"subject" doc:"One of cluster, worker, queue, schedule and task."`
+	Name     string    `json:"name,omitempty" doc:"The subject's name or ID."`
+	Title    string    `json:"title"`
+	Detail   string    `json:"detail,omitempty"`
+	At       time.Time `json:"at,omitzero"`
+	Count    int       `json:"count,omitempty" doc:"The number of tasks that failed in the same way. The name is that of the newest task."`
+}
+
+// ClusterProblems lists the current problems, the most important first.
+type ClusterProblems struct {
+	Coverage
+	Problems []ClusterProblem `json:"problems"`
+	Total    int              `json:"total"`
+}
+
+const (
+	severityError   = "error"
+	severityWarning = "warning"
+)
+
+// Problems returns the current problems.
+func (s *Service) Problems(ctx context.Context, mayRead MayRead) (p ClusterProblems, err error) {
+	f, err := s.follow(ctx)
+	if err != nil {
+		return p, err
+	}
+	servers, err := s.servers.get(struct{}{}, func() ([]ops.Server, time.Duration, error) {
+		servers, err := s.queue.Servers(ctx)
+		return servers, 5 * time.Second, err
+	})
+	if err != nil {
+		return p, err
+	}
+	schedules, err := s.queue.Schedules(ctx)
+	if err != nil {
+		return p, err
+	}
+	var cluster, failures []ClusterProblem
+	var oldest []TaskRow
+	now := time.Now()
+	f.with(func(x *index) {
+		p.Coverage, cluster, failures, oldest = x.coverage(), x.clusterProblems(now), x.failures(mayRead, now), x.longestWaiting(now)
+	})
+	for _, server := range servers {
+		if server.Error != "" {
+			cluster = append(cluster, ClusterProblem{Severity: severityError, Subject: "cluster", Title: "Server " + server.Server + " is down", Detail: server.Error})
+		}
+	}
+	for _, schedule := range schedules {
+		if why := cmp.Or(schedule.Broken, schedule.Error); why != "" {
+			cluster = append(cluster, ClusterProblem{Severity: severityError, Subject: "schedule", Name: schedule.Name, Title: "Schedule " + schedule.Name + " cannot create tasks", Detail: why})
+		}
+	}
+	for _, row := range oldest {
+		// An error is ignored, because the task may have been deleted.
+		if reason, _ := s.queue.PendingReason(ctx, row.ID); reason.Topic == "workers" {
+			cluster = append(cluster, ClusterProblem{Severity: severityWarning, Subject: "task", Name: row.ID.Short(), Title: titleOf(row.Kind, row.Name, row.ID) + " cannot start", Detail: reason.Text, At: row.Submitted})
+		}
+	}
+	slices.SortStableFunc(cluster, func(a, b ClusterProblem) int { return cmp.Compare(a.Severity, b.Severity) })
+	p.Total = len(cluster) + len(failures)
+	p.Problems = append(append([]ClusterProblem{}, page(cluster, 0, maxProblems/2)...), page(failures, 0, maxProblems/2)...)
+	// Groups of plain tasks come last, because there can be many of them.
+	rank := func(p ClusterProblem) int { return 2*boolInt(p.Count > 0) + boolInt(p.Severity == severityWarning) }
+	slices.SortStableFunc(p.Problems, func(a, b ClusterProblem) int { return rank(a) - rank(b) })
+	return p, nil
+}
+
+func (x *index) clusterProblems(now time.Time) (all []ClusterProblem) {
+	add := func(severity, subject, name, title, detail string, at time.Time) {
+		all = append(all, ClusterProblem{Severity: severity, Subject: subject, Name: name, Title: title, Detail: detail, At: at})
+	}
+	switch o := x.overview; {
+	case !o.Leads:
+		add(severityError, "cluster", "", "No master is active", `Tasks are not assigned. Start a master with "mw master".`, time.Time{})
+	case !o.Counted:
+		add(severityWarning, "cluster", "", "The active master does not respond", `Task counts are unavailable. "mw doctor" checks the connection.`, time.Time{})
+	}
+	workers, accepting, succeeded := x.workers(now), 0, 0
+	for _, w := range workers {
+		accepting, succeeded = accepting+boolInt(w.State == ops.WorkerAlive), succeeded+w.Done
+	}
+	if accepting == 0 {
+		add(severityError, "worker", "", "No worker accepts tasks", `Start a worker with "mw worker", or undrain a worker.`, time.Time{})
+	}
+	for _, w := range workers {
+		switch name := task.InstanceName(w.Instance); {
+		case w.isSick():
+			add(severityError, "worker", name, "Worker "+name+" is "+w.State, w.Reason, time.Time{})
+		case w.State == ops.WorkerAlive && w.Failed >= minFailures && w.Done == 0 && succeeded > 0:
+			add(severityWarning, "worker", name, "Worker "+name+" fails every task", fmt.Sprintf("All %d attempts of the last hour failed, while other workers succeeded.", w.Failed), time.Time{})
+		}
+	}
+	reported := make(map[string]bool)
+	for _, m := range slices.Backward(x.marks) {
+		if name := task.InstanceName(m.Instance); m.Kind == markDied && now.Sub(m.At) < recentPeriod && !reported[name] {
+			reported[name] = true
+			add(severityWarning, "worker", name, "Worker "+name+" died", fmt.Sprintf("Cause: %s. Tasks taken from it: %d.", m.Text, m.Tasks), m.At)
+		}
+	}
+	for _, q := range x.overview.Queues {
+		if q.Paused {
+			add(severityWarning, "queue", q.Name, "Queue "+q.Name+" is paused", fmt.Sprintf("Waiting tasks: %d.", q.Waiting), time.Time{})
+		}
+	}
+	return all
+}
+
+// failures returns the recent failures that have not been retried: first workflows and arrays, and
+// then other tasks, grouped by name and cause. A workflow stands for its steps.
+func (x *index) failures(mayRead MayRead, now time.Time) []ClusterProblem {
+	var large, small []ClusterProblem
+	groups := make(map[string]int) // positions in small
+	since := millisOf(now.Add(-failurePeriod))
+	for _, e := range slices.Backward(x.entries()) {
+		failedElements := e.ended == 0 && e.array != nil && e.array.counts.Failures() > 0
+		failed := e.ended >= since && task.Status(e.state).IsFailure() && x.retriedAs[e.id] == ""
+		if workflow := x.byID[e.stepOf]; !failed && !failedElements || workflow != nil && workflow.ended != 0 {
+			continue
+		}
+		p := ClusterProblem{Severity: severityError, Subject: "task", Name: e.id.Short(), Title: titleOf(e.kind, e.name, e.id) + " failed", Detail: e.errorFor(mayRead), At: e.ended.time()}
+		if failedElements {
+			p.Severity, p.Title = severityWarning, titleOf(e.kind, e.name, e.id)+" has failed elements"
+		}
+		if e.kind != KindTask {
+			large = append(large, p)
+			continue
+		}
+		key := e.name + "\n" + ops.FailureKey(e.how, p.Detail)
+		if i, ok := groups[key]; ok {
+			small[i].Count++
+			if small[i].Title = fmt.Sprintf("%d tasks failed", small[i].Count); e.name != "" {
+				small[i].Title = fmt.Sprintf("%d tasks named %s failed", small[i].Count, e.name)
+			}
+			continue
+		}
+		p.Count = 1
+		groups[key], small = len(small), append(small, p)
+	}
+	return append(large, small...)
+}
+
+func titleOf(kind, name string, id task.ID) string {
+	noun := map[string]string{KindTask: "Task", KindArray: "Array", KindWorkflow: "Workflow"}[kind]
+	if name == "" {
+		return noun + " " + id.Short()
+	}
+	return fmt.Sprintf("%s %s (%s)", noun, name, id.Short())
+}
+
+// longestWaiting returns the oldest ready task of a few queues, if that task has waited for a while.
+func (x *index) longestWaiting(now time.Time) (rows []TaskRow) {
+	seen, at := make(map[string]bool), millisOf(now)
+	for _, e := range x.entries() {
+		if len(rows) == maxStuck {
+			break
+		}
+		if e.ended != 0 || e.kind == KindWorkflow || seen[e.queue] {
+			continue
+		}
+		if state, _ := x.stateOf(e, at); state == submit.StateWaiting && x.readyAt(e, at) < millisOf(now.Add(-stuckAfter)) {
+			seen[e.queue], rows = true, append(rows, x.row(e, func(string) bool { return false }, at))
+		}
+	}
+	return rows
+}

@@ -1,0 +1,249 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// A Filter selects tasks. Its zero value selects the newest 50 tasks.
+type Filter struct {
+	Text   string   // words that the ID, name, command or error must contain, in any case
+	States []string // states or groups; see [TaskRow]
+	Labels []string // each is KEY or KEY=VALUE
+
+	Kind, Owner, Queue, Schedule string
+	Worker                       string // a name or an instance that ran any attempt
+	FailedOn                     string // like Worker, for attempts that failed, timed out or were lost
+	DependentsOf, DependenciesOf task.ID
+	RetryRoot                    task.ID // the first task of a series of retries
+	From, To                     time.Time
+
+	Cursor  task.ID // Only older tasks are returned.
+	Limit   int
+	OnlyIDs bool
+
+	dependencies map[task.ID]bool // of the task DependenciesOf
+}
+
+// A TaskRow is the summary of a task in a list.
+type TaskRow struct {
+	ID        task.ID           `json:"id"`
+	Kind      string            `json:"kind" doc:"One of task, array and workflow."`
+	Name      string            `json:"name,omitempty"`
+	Command   string            `json:"command,omitempty" doc:"The start of the command, without a handler's argument."`
+	State     string            `json:"state" doc:"A task's state, or one of running, scheduled, blocked and retried."`
+	Group     ops.Group         `json:"group" doc:"One of waiting, active, done, failed, closed and retried."`
+	Owner     string            `json:"owner,omitempty"`
+	Queue     string            `json:"queue"`
+	Labels    map[string]string `json:"labels,omitempty"`
+	Worker    string            `json:"worker,omitempty"`
+	Attempts  int               `json:"attempts"`
+	Submitted time.Time         `json:"submitted"`
+	Started   time.Time         `json:"started,omitzero" doc:"The start of the last attempt, or when an array or workflow became ready."`
+	Ended     time.Time         `json:"ended,omitzero"`
+	Next      time.Time         `json:"next,omitzero" doc:"When a scheduled task becomes ready."`
+	Error     string            `json:"error,omitempty" doc:"Why the last attempt failed. Other owners see only how it ended."`
+	RetriedAs task.ID           `json:"retried_as,omitempty"`
+	StepOf    task.ID           `json:"step_of,omitempty"`
+	Schedule  string            `json:"schedule,omitempty"`
+	Elements  *array.Counts     `json:"elements,omitempty"`
+	Part      float64           `json:"part,omitempty" doc:"The progress that a running task has reported, from 0 to 1."`
+}
+
+// A SearchResult is one page of the tasks that match a filter.
+type SearchResult struct {
+	Coverage
+	Tasks  []TaskRow         `json:"tasks"`
+	IDs    []task.ID         `json:"ids,omitempty"`
+	Total  int               `json:"total" doc:"The number of matches on all pages."`
+	Groups map[ops.Group]int `json:"groups" doc:"The number of tasks in each group that match the filters other than the state."`
+	Next   task.ID           `json:"next,omitempty" doc:"The cursor of the next page."`
+}
+
+// These are the limits on the size of a page.
+const (
+	defaultRows = 50
+	maxRows     = 500
+	maxIDs      = 10_000
+)
+
+var stateNames = strings.Fields("waiting active done failed closed retried held scheduled blocked assigned running cancelling timed_out cancelled expired skipped lost dead")
+
+func (f Filter) validate() error {
+	for _, state := range f.States {
+		if !slices.Contains(stateNames, state) {
+			return ops.InvalidError(fmt.Sprintf("unknown state %.40q: want %s", state, strings.Join(stateNames, ", ")))
+		}
+	}
+	most := maxRows
+	if f.OnlyIDs {
+		most = maxIDs
+	}
+	switch {
+	case !slices.Contains([]string{"", KindTask, KindArray, KindWorkflow}, f.Kind):
+		return ops.InvalidError(fmt.Sprintf("unknown kind %.40q: want task, array or workflow", f.Kind))
+	case f.Limit > most:
+		return ops.InvalidError(fmt.Sprintf("limit is %d, the maximum is %d", f.Limit, most))
+	case len(f.Text) > maxText || len(f.Labels) > 20 || len(f.States) > len(stateNames):
+		return ops.InvalidError(fmt.Sprintf("the filter is too long: use at most %d bytes of text and 20 labels", maxText))
+	}
+	return nil
+}
+
+// Search returns one page of the matching tasks, newest first.
+func (s *Service) Search(ctx context.Context, filter Filter, mayRead MayRead) (r SearchResult, err error) {
+	if err := filter.validate(); err != nil {
+		return r, err
+	}
+	f, err := s.follow(ctx)
+	if err != nil {
+		return r, err
+	}
+	f.with(func(x *index) { r = x.search(filter, mayRead, time.Now()) })
+	// Reread the unfinished rows, so that a list shows the effect of an action immediately.
+	var unfinished []task.ID
+	for _, row := range r.Tasks {
+		if row.Group == ops.GroupWaiting {
+			unfinished = append(unfinished, row.ID)
+		}
+	}
+	if err = f.reread(ctx, unfinished); len(unfinished) > 0 {
+		f.with(func(x *index) { r = x.search(filter, mayRead, time.Now()) })
+	}
+	return r, err
+}
+
+func (x *index) search(f Filter, mayRead MayRead, now time.Time) SearchResult {
+	all := x.entries()
+	r := SearchResult{Coverage: x.coverage(), Tasks: []TaskRow{}, Groups: make(map[ops.Group]int)}
+	words, left, at := strings.Fields(strings.ToLower(f.Text)), cmp.Or(f.Limit, defaultRows), millisOf(now)
+	var last task.ID
+	if e := x.byID[f.DependenciesOf]; e != nil {
+		f.dependencies = make(map[task.ID]bool)
+		for _, id := range e.after {
+			f.dependencies[id] = true
+		}
+	}
+	for _, e := range slices.Backward(all) {
+		if !x.matches(e, &f) || !e.contains(words, mayRead) {
+			continue
+		}
+		state, group := x.stateOf(e, at)
+		if r.Groups[group]++; len(f.States) > 0 && !slices.Contains(f.States, state) && !slices.Contains(f.States, string(group)) {
+			continue
+		}
+		switch r.Total++; {
+		case left == 0:
+			r.Next = last
+		case f.Cursor != "" && task.CompareIDs(e.id, f.Cursor) >= 0:
+		case f.OnlyIDs:
+			r.IDs, last, left = append(r.IDs, e.id), e.id, left-1
+		default:
+			r.Tasks, last, left = append(r.Tasks, x.row(e, mayRead, at)), e.id, left-1
+		}
+	}
+	return r
+}
+
+// matches applies the filters other than the text and the states.
+func (x *index) matches(e *entry, f *Filter) bool {
+	is := func(want, have string) bool { return want == "" || want == have }
+	for _, label := range f.Labels {
+		key, want, hasValue := strings.Cut(label, "=")
+		if have, ok := e.labels[key]; !ok || hasValue && have != want {
+			return false
+		}
+	}
+	return is(f.Kind, e.kind) && is(f.Owner, e.owner) && is(f.Queue, e.queue) && is(f.Schedule, e.schedule) &&
+		(f.DependentsOf == "" || slices.Contains(e.after, f.DependentsOf)) && (f.DependenciesOf == "" || f.dependencies[e.id]) &&
+		(f.RetryRoot == "" || f.RetryRoot == e.id || f.RetryRoot == cmp.Or(e.retryRoot, e.retryOf)) &&
+		(f.From.IsZero() || e.submitted >= millisOf(f.From)) && (f.To.IsZero() || e.submitted <= millisOf(f.To)) &&
+		(f.Worker == "" || x.ranOn(e, f.Worker)) &&
+		(f.FailedOn == "" || slices.ContainsFunc(e.attempts, func(a attempt) bool {
+			return (a.failed() || a.outcome == task.OutcomeLost) && isWorker(a.worker, f.FailedOn)
+		}))
+}
+
+func isWorker(instance, worker string) bool {
+	return instance != "" && (instance == worker || strings.HasPrefix(instance, worker) && task.InstanceName(instance) == worker)
+}
+
+func (x *index) ranOn(e *entry, worker string) bool {
+	t := x.assigned(e)
+	if t != nil && e.kind == KindArray {
+		return slices.ContainsFunc(x.overview.Workers, func(w ops.Worker) bool {
+			return isWorker(w.Instance, worker) && slices.ContainsFunc(w.Tasks, func(unit task.ID) bool { return strings.HasPrefix(string(unit), string(e.id)) })
+		})
+	}
+	return t != nil && isWorker(t.Worker, worker) || slices.ContainsFunc(e.attempts, func(a attempt) bool { return isWorker(a.worker, worker) })
+}
+
+// contains reports whether the text that the caller may read contains all the lowercase words.
+func (e *entry) contains(words []string, mayRead MayRead) bool {
+	for _, word := range words {
+		has := func(text string) bool { return strings.Contains(strings.ToLower(text), word) }
+		if !has(e.name) && !has(e.command) && !has(e.errorFor(mayRead)) && word != string(e.id) && (word[0] > '9' || word != e.id.Short()) {
+			return false
+		}
+	}
+	return true
+}
+
+func (e *entry) errorFor(mayRead MayRead) string {
+	switch {
+	case e.array != nil && e.array.counts.Failures() > 0:
+		return ops.ElementsCause(&e.array.counts)
+	case e.cause != "" && mayRead(e.owner):
+		return e.cause
+	}
+	return e.how
+}
+
+func (x *index) row(e *entry, mayRead MayRead, now millis) TaskRow {
+	last := e.lastAttempt()
+	r := TaskRow{
+		ID: e.id, Kind: e.kind, Name: e.name, Command: e.command, Owner: e.owner, Queue: e.queue, Labels: e.labels,
+		Worker: last.worker, Attempts: last.number, Submitted: e.submitted.time(), Ended: e.ended.time(),
+		Error: e.errorFor(mayRead), RetriedAs: x.retriedAs[e.id], StepOf: e.stepOf, Schedule: e.schedule,
+	}
+	r.State, r.Group = x.stateOf(e, now)
+	if e.array != nil {
+		r.Elements = new(e.array.counts)
+	}
+	switch t := x.assigned(e); {
+	case e.kind != KindTask:
+		if r.Worker = ""; r.Group != ops.GroupWaiting && r.Group != ops.GroupClosed {
+			r.Started = x.readyAt(e, now).time()
+		}
+	case t != nil:
+		if r.Worker, r.Attempts = t.Worker, last.number+1; t.Phase != submit.StateAssigned {
+			r.Started = startOf(t).time()
+		}
+		if t.Progress != nil {
+			r.Part = t.Progress.Part
+		}
+	case e.ended != 0:
+		r.Started = last.started.time()
+	}
+	if r.State == StateScheduled {
+		r.Next = max(e.starts, e.again).time()
+	}
+	return r
+}
+
+// startOf returns when the current attempt of an assigned task started.
+func startOf(t *ops.Task) millis {
+	if t.Progress != nil && !t.Progress.Started.IsZero() {
+		return millisOf(t.Progress.Started)
+	}
+	return millisOf(t.Assigned)
+}

@@ -1,0 +1,47 @@
+package ops
+
+import (
+	"context"
+	"time"
+)
+
+// A MasterInfo describes a master process.
+type MasterInfo struct {
+	Addr    string    `json:"addr"`
+	Role    string    `json:"role"`          // "active" or "standby".
+	API     string    `json:"api,omitempty"` // The URL of its HTTP API and web UI.
+	Version string    `json:"version,omitempty"`
+	Since   time.Time `json:"since,omitzero"`
+}
+
+// Masters lists the active master, followed by the standbys that are connected to it.
+type Masters struct {
+	Masters []MasterInfo `json:"masters"`
+	Term    int          `json:"term,omitempty"`
+	Error   string       `json:"error,omitempty"` // Why the list is empty.
+}
+
+// Masters asks the active master for the list of masters.
+func (d Direct) Masters(ctx context.Context) (Masters, error) {
+	if active, err := d.Leads(ctx); err != nil || !active {
+		return Masters{Masters: []MasterInfo{}, Error: "no master is active"}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, masterTimeout)
+	defer cancel()
+	var view struct { // A subset of master.View.
+		Role, Addr string
+		Term       int
+		Members    []MasterInfo
+	}
+	if err := d.ReadBoard(ctx, &view); err != nil || view.Role != "leading" {
+		return Masters{Masters: []MasterInfo{}, Error: "the active master does not respond"}, nil
+	}
+	if len(view.Members) == 0 { // An older master lists no members.
+		view.Members = []MasterInfo{{Addr: view.Addr}}
+	}
+	for i := range view.Members {
+		view.Members[i].Role = "standby"
+	}
+	view.Members[0].Role = "active"
+	return Masters{Masters: view.Members, Term: view.Term}, nil
+}

@@ -1,0 +1,97 @@
+// The client of the HTTP API, and the signed-in user.
+import {queryString} from './router.js';
+
+const storageKey = 'mw-token ' + location.pathname; // Several clusters can share an origin behind a proxy.
+
+export const session = {
+  user: null, // The response of /v1/whoami.
+  get token() {
+    return localStorage.getItem(storageKey) ?? '';
+  },
+  set token(value) {
+    if (value) localStorage.setItem(storageKey, value);
+    else localStorage.removeItem(storageKey);
+  },
+};
+
+export const isAdmin = () => session.user.role === 'admin';
+
+// owns reports whether the user may change an owner's tasks and read their private data.
+export const owns = owner => isAdmin() || session.user.role === 'user' && owner === session.user.owner;
+
+// A browser that signed in with a one-time key has no token, and cannot submit or edit tasks.
+export const canSubmit = () => Boolean(session.token) && ['user', 'admin'].includes(session.user.role);
+
+export class APIError extends Error {
+  constructor({status = 0, code = '', detail}) {
+    super(detail.replace(/^submit: /, ''));
+    Object.assign(this, {status, code});
+  }
+
+  // An outage ends without the user's help: the master or its servers are unreachable.
+  get isOutage() {
+    return this.code === '' || this.status === 503;
+  }
+}
+
+// send returns a successful response, or throws an APIError. The path is relative to /v1/.
+export async function send(method, path, {params, body, signal, headers, base = 'v1/'} = {}) {
+  let response;
+  try {
+    response = await fetch(base + path + queryString(params), {
+      method, signal, body: body === undefined ? undefined : JSON.stringify(body),
+      headers: {...session.token && {Authorization: 'Bearer ' + session.token}, ...body !== undefined && {'Content-Type': 'application/json'}, ...headers},
+    });
+  } catch (error) {
+    if (error.name === 'AbortError') throw error;
+    throw new APIError({detail: method === 'GET' ? 'The master is unreachable.' : 'The master did not respond. The request may have taken effect.'});
+  }
+  if (response.ok) return response;
+  const problem = await response.json().catch(() => ({}));
+  const error = new APIError({status: response.status, code: problem.code ?? (problem.error && 'invalid'), detail: problem.detail ?? problem.error ?? `The server responded with status ${response.status}.`});
+  if (response.status === 401) dispatchEvent(new CustomEvent('mw-signed-out', {detail: error}));
+  throw error;
+}
+
+export async function call(method, path, options) {
+  const response = await send(method, path, options);
+  return response.status === 204 ? null : response.json();
+}
+
+export const get = (path, params, signal) => call('GET', path, {params, signal});
+
+// stream passes each item of a stream to onItem, and returns the stream's final value.
+export async function stream(method, path, options, onItem) {
+  const reader = (await send(method, path, options)).body.pipeThrough(new TextDecoderStream()).getReader();
+  try {
+    for (let pending = '', chunk; !(chunk = await reader.read()).done;) {
+      const lines = (pending + chunk.value).split('\n');
+      pending = lines.pop();
+      for (const line of lines.filter(Boolean)) {
+        const frame = JSON.parse(line);
+        if (frame.error) throw new APIError(frame.error);
+        if (frame.end) return frame.end;
+        if (onItem(frame.item) === false) return null;
+      }
+    }
+  } catch (error) {
+    if (error instanceof APIError || error.name === 'AbortError') throw error;
+  } finally {
+    reader.cancel().catch(() => {});
+  }
+  throw new APIError({detail: 'The connection to the master broke during the response.'});
+}
+
+export async function collect(method, path, options) {
+  const items = [];
+  await stream(method, path, options, item => items.push(item));
+  return items;
+}
+
+// download saves a response as a file. A link cannot carry a header, so a cookie carries the token, for
+// this path and for ten seconds only.
+export function download(path, params, name) {
+  const url = new URL('v1/' + path + queryString(params), location.href);
+  if (session.token) document.cookie = `mw_download=${session.token}; Path=${url.pathname}; Max-Age=10; SameSite=Strict` + (url.protocol === 'https:' ? '; Secure' : '');
+  Object.assign(document.createElement('a'), {href: url, download: name}).click();
+}

@@ -1,0 +1,170 @@
+// The building blocks of all views.
+import {classes, html, useEffect, useLayoutEffect, useRef, useState, visible} from './html.js';
+import {Icon} from './icons.js';
+import {count, dateTime, percent, relative, short, sum, words, workerName} from './format.js';
+import {href, route, setFilter, withParams} from './router.js';
+
+// A tone selects the color and the icon of a state.
+const tones = {
+  done: 'done alive open leader standalone up joined healthy',
+  active: 'active running assigned cancelling follower observer standby',
+  failed: 'failed timed_out dead lost expired unhealthy quarantined down broken died gone',
+  warning: 'suspect paused held draining drained interrupted',
+  waiting: 'waiting scheduled blocked',
+  retried: 'retried',
+};
+const toneByState = new Map(Object.entries(tones).flatMap(([tone, states]) => states.split(' ').map(state => [state, tone])));
+export const toneOf = state => toneByState.get(state) ?? 'closed';
+
+export const State = ({state, tone = toneOf(state)}) => html`<span class="state ${tone}"><${Icon} name=${tone} />${words(state)}</span>`;
+
+export const taskHref = id => href('tasks/' + short(id));
+export const workerHref = instance => href('workers/' + encodeURIComponent(workerName(instance)));
+export const scheduleHref = name => href('schedules/' + encodeURIComponent(name));
+
+export const TaskLink = ({id}) => html`<a href=${taskHref(id)}>${short(id)}</a>`;
+export const WorkerLink = ({instance}) => instance && html`<a href=${workerHref(instance)}>${workerName(instance)}</a>`;
+export const Time = ({at}) => at && html`<time datetime=${at} title=${dateTime(at)}>${relative(at)}</time>`;
+
+export function Header({title, parents = [], badge, about, children}) {
+  useEffect(() => {
+    document.title = visible(title) + ' · mw';
+  }, [title]);
+  return html`<div class="page-header">
+    <div class="page-title">
+      ${parents.length > 0 && html`<nav class="crumbs" aria-label="Breadcrumb">${parents.map(([text, to]) => html`<a href=${to}>${text}</a><${Icon} name="next" />`)}</nav>`}
+      <div class="heading"><h1>${title}</h1>${badge}</div>
+      ${about && html`<p class="muted">${about}</p>`}
+    </div>
+    <div class="actions">${children}</div>
+  </div>`;
+}
+
+export const Card = ({title, tools, padded, id, children}) => html`<section class="card" id=${id}>
+  ${title && html`<div class="card-header"><h2>${title}</h2><div class="actions">${tools}</div></div>`}
+  ${padded ? html`<div class="padded">${children}</div>` : children}
+</section>`;
+
+export const Empty = ({children}) => html`<p class="empty">${children}</p>`;
+
+export const Notice = ({tone = 'warning', title, children}) => html`<div class="notice ${tone}">
+  <${Icon} name=${tone} /><div>${title && html`<strong>${title}</strong>`}${children}</div>
+</div>`;
+
+// Pending stands in for the data of a poll that has not arrived or has failed.
+export const Pending = ({poll}) => poll.error
+  ? html`<${Notice} tone="failed">${poll.error.message}<//>`
+  : html`<p class="empty loading">Loading…</p>`;
+
+// Coverage warns that a response omits tasks.
+export const Coverage = ({data}) => data?.loading
+  ? html`<${Notice} tone="waiting">The master is still reading tasks. This page covers the newest ${count(data.indexed)} so far.<//>`
+  : data?.truncated && html`<${Notice}>This page covers only the newest ${count(data.indexed)} tasks.<//>`;
+
+// Table takes columns of the form [title, cell, class]. A column that is false is omitted.
+export function Table({label, columns, rows, rowKey, empty, stale}) {
+  if (rows.length === 0) return html`<${Empty}>${empty}<//>`;
+  columns = columns.filter(Boolean);
+  return html`<div class=${classes('scroll', stale && 'stale')} role="group" aria-label=${label} tabindex="0"><table>
+    <thead><tr>${columns.map(([title, , kind]) => html`<th scope="col" class=${kind}>${title || html`<span class="offscreen">Actions</span>`}</th>`)}</tr></thead>
+    <tbody>${rows.map((row, i) => html`<tr key=${rowKey?.(row) ?? i}>${columns.map(([, cell, kind]) => html`<td class=${kind}>${cell(row)}</td>`)}</tr>`)}</tbody>
+  </table></div>`;
+}
+
+// Facts lists pairs of a name and a value. It omits empty values.
+export const Facts = ({items}) => html`<dl class="facts">
+  ${items.filter(item => item?.[1] && item[1].length !== 0).map(([name, value]) => html`<div><dt>${name}</dt><dd>${value}</dd></div>`)}
+</dl>`;
+
+export const Chips = ({items}) => html`<span class="chips">${items.map(item => html`<span class="chip">${item}</span>`)}</span>`;
+
+// Bar shows parts of a whole. Each part is [tone, number].
+export const Bar = ({parts, total = sum(parts.map(([, n]) => n))}) => html`<span class="bar" aria-hidden="true">
+  ${parts.filter(([, n]) => n > 0).map(([tone, n]) => html`<span class=${tone} style=${{width: percent(Math.min(1, n / total))}}></span>`)}
+</span>`;
+
+export const Meter = ({used = 0, total, format = count}) => total > 0 && html`<span class="meter">
+  <${Bar} parts=${[['active', used]]} total=${total} /><span>${format(used)} / ${format(total)}</span>
+</span>`;
+
+export const failuresOf = c => sum(['failed', 'timed_out', 'dead', 'lost', 'expired'].map(state => c?.[state] ?? 0));
+export const elementParts = c => [['done', c.done ?? 0], ['failed', failuresOf(c)], ['closed', (c.cancelled ?? 0) + (c.skipped ?? 0)], ['waiting', c.left ?? 0]];
+
+// Tabs links to values of one parameter. Each option is [value, text, number].
+export const Tabs = ({label, name, value = '', options, clear}) => html`<nav class="tabs" aria-label=${label}>
+  ${options.filter(Boolean).map(([option, text, n]) => html`<a href=${withParams({cursor: '', offset: '', ...clear, [name]: option})} aria-current=${option === value ? 'true' : undefined}>
+    ${text}${n !== undefined && html` <span class="tally">${count(n)}</span>`}
+  </a>`)}
+</nav>`;
+
+// Filter is a text field for a parameter of the URL.
+export function Filter({name, label, wide}) {
+  const value = route().params[name] ?? '', input = useRef(), timer = useRef();
+  useLayoutEffect(() => {
+    if (!timer.current && input.current.value.trim() !== value) input.current.value = value;
+  }, [value]);
+  useEffect(() => () => clearTimeout(timer.current), []);
+  const changed = () => {
+    clearTimeout(timer.current);
+    timer.current = setTimeout(() => {
+      timer.current = 0;
+      setFilter({[name]: input.current.value.trim()}, true);
+    }, 200);
+  };
+  return html`<input ref=${input} type="search" name=${name} class=${wide ? 'wide' : 'narrow'} placeholder=${label} aria-label=${label} autocomplete="off" spellcheck=${false} onInput=${changed} />`;
+}
+
+// Choice is a menu for a parameter of the URL. Each option is [value, text].
+export function Choice({name, label, options}) {
+  const value = route().params[name] ?? '';
+  if (!options.some(([option]) => option === value)) options = [...options, [value, value]];
+  return html`<select name=${name} aria-label=${label} value=${value} onChange=${event => setFilter({[name]: event.target.value})}>
+    ${options.map(([option, text]) => html`<option value=${option}>${text}</option>`)}
+  </select>`;
+}
+
+// Pager links to the neighboring pages: by offset if size is set, and otherwise by cursor.
+export function Pager({shown, total, size, next}) {
+  const {params} = route(), offset = Number(params.offset) || 0;
+  const links = size
+    ? [offset > 0 && ['Previous', {offset: Math.max(0, offset - size) || ''}], offset + size < total && ['Next', {offset: offset + size}]]
+    : [params.cursor && ['First page', {cursor: ''}], next && ['Next', {cursor: next}]];
+  if (!links.some(Boolean)) return null;
+  return html`<div class="pager">
+    <span class="muted">${size ? `${count(offset + 1)}–${count(offset + shown)}` : count(shown)}${total !== undefined && ' of ' + count(total)}</span>
+    <span class="actions">${links.filter(Boolean).map(([text, to]) => html`<a key=${text} class="button" href=${withParams(to)}>${text}</a>`)}</span>
+  </div>`;
+}
+
+// useWidth returns a ref for an element, and that element's width.
+export function useWidth() {
+  const ref = useRef(), [width, setWidth] = useState(0);
+  useLayoutEffect(() => {
+    const observer = new ResizeObserver(() => setWidth(ref.current?.clientWidth ?? 0));
+    observer.observe(ref.current);
+    return () => observer.disconnect();
+  }, []);
+  return [ref, width];
+}
+
+// Tooltip shows lines of text near a point of its parent, which has the given width.
+export const Tooltip = ({tip, width}) => tip && html`<div class="tooltip" style=${{top: tip.y + 14 + 'px', [tip.x < width / 2 ? 'left' : 'right']: (tip.x < width / 2 ? tip.x : width - tip.x) + 12 + 'px'}}>
+  ${tip.lines.map((line, i) => i === 0 ? html`<strong>${line}</strong>` : html`<div>${line}</div>`)}
+</div>`;
+
+// Legend explains colors. Each item is [tone, text].
+export const Legend = ({items}) => html`<span class="legend">${items.filter(Boolean).map(([tone, text]) => html`<span><i class=${tone}></i>${text}</span>`)}</span>`;
+
+// color returns the value of a color variable, for drawing on a canvas.
+export const color = name => getComputedStyle(document.documentElement).getPropertyValue('--' + name).trim();
+
+// useScheme returns a value that changes when the system switches between light and dark mode.
+export function useScheme() {
+  const query = useRef(matchMedia('(prefers-color-scheme: dark)')).current, [dark, setDark] = useState(query.matches);
+  useEffect(() => {
+    const changed = () => setDark(query.matches);
+    query.addEventListener('change', changed);
+    return () => query.removeEventListener('change', changed);
+  }, []);
+  return dark;
+}

@@ -1,0 +1,15 @@
+// The time range of a chart. The parameter "from" is a duration before now, or a time if "to" is set.
+import {html} from './html.js';
+import {Tabs} from './components.js';
+import {dateTime} from './format.js';
+import {route, setFilter} from './router.js';
+
+export const zoom = (from, to) => setFilter({from: new Date(from).toISOString(), to: new Date(Math.max(to, from + 1000)).toISOString()});
+
+export function PeriodTabs({from, options}) {
+  const {to} = route().params, isFixed = !Number.isNaN(Date.parse(to)) && !Number.isNaN(Date.parse(from));
+  return html`<>
+    ${isFixed && html`<span class="chip">${dateTime(from)} – ${dateTime(to)}</span>`}
+    <${Tabs} label="Time range" name="from" value=${from} clear=${{to: ''}} options=${options.map(option => [option, option])} />
+  <//>`;
+}

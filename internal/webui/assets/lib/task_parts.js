@@ -1,0 +1,101 @@
+// The parts that the pages of tasks, arrays and workflows share.
+import {html} from './html.js';
+import {Card, Chips, Empty, Facts, Header, Notice, scheduleHref, State, taskHref, TaskLink, WorkerLink} from './components.js';
+import {amount, bytes, capitalize, count, dateTime, duration, elapsed, lastLine, pairs, short, textOf, words} from './format.js';
+import {useGet} from './poll.js';
+import {href} from './router.js';
+import {kindOf, TaskActions} from './task_actions.js';
+import {TaskTable} from './task_table.js';
+
+export function TaskHeader({task}) {
+  const kind = kindOf(task), {spec} = task, id = short(task.id);
+  const parents = spec.step_of ? [['Workflows', href('workflows')], ['Workflow ' + short(spec.step_of), taskHref(spec.step_of)]] : [[capitalize(kind) + 's', href(kind + 's')]];
+  const about = [spec.name && `${capitalize(kind)} ${id}`, 'submitted ' + dateTime(task.submitted), task.owner && 'by ' + task.owner].filter(Boolean);
+  return html`<>
+    <${Header} title=${spec.name || `${capitalize(kind)} ${id}`} parents=${parents} badge=${html`<${State} state=${task.phase} />`} about=${capitalize(about.join(' · ').replace(' · by', ' by'))}>
+      <${TaskActions} task=${task} />
+    <//>
+    ${task.retried_as && html`<${Notice} tone="retried">This ${kind} was submitted again as <a href=${taskHref(task.retried_as)}>${kind} ${short(task.retried_as)}</a>.<//>`}
+    ${(task.reasons?.length > 0 || task.before > 0) && html`<${Notice} tone="waiting" title=${`Why this ${kind} is waiting`}><ul>
+      ${task.reasons?.map(reason => html`<li>${capitalize(reason.text)}.${' '}
+        ${reason.task && reason.task !== task.id ? html`<a href=${taskHref(reason.task)}>Show task ${short(reason.task)}</a>` : reason.topic && html`<a href=${href(reason.topic)}>Show ${reason.topic}</a>`}
+      </li>`)}
+      ${task.before > 0 && html`<li>Tasks ahead in the queue: ${count(task.before)}.</li>`}
+    </ul><//>`}
+  <//>`;
+}
+
+const howOf = attempt => words(attempt.outcome) + (attempt.signal ? ' by ' + attempt.signal : attempt.exit ? ' with exit code ' + attempt.exit : '');
+
+// Failure explains an attempt that did not succeed.
+export function Failure({attempt}) {
+  if (!attempt?.outcome || ['done', 'cancelled'].includes(attempt.outcome)) return null;
+  return html`<${Notice} tone=${attempt.outcome === 'skipped' ? 'closed' : 'failed'} title=${capitalize(howOf(attempt))}>
+    <span class="mono">${attempt.error || lastLine(textOf(attempt.stderr))}</span>
+    ${attempt.skipped_for && html`<> (see task <${TaskLink} id=${attempt.skipped_for} />)<//>`}
+  <//>`;
+}
+
+export const Private = ({owner}) => html`<${Card}><${Empty}>Only ${owner ? `${owner} and administrators` : 'administrators'} can read the output, values, results and files. A viewer token never can.<//><//>`;
+
+// usageFacts describes the duration and the resource usage of an attempt.
+export function usageFacts(attempt, needs = {}) {
+  const seconds = (new Date(attempt.ended) - new Date(attempt.started)) / 1000;
+  return [
+    ['Worker', attempt.worker && html`<${WorkerLink} instance=${attempt.worker} />`],
+    ['Duration', elapsed(attempt.started, attempt.ended)],
+    ['CPU time', attempt.peak_memory && duration((attempt.cpu_ms ?? 0) / 1000) + (seconds >= 1 ? ` (${((attempt.cpu_ms ?? 0) / 1000 / seconds).toFixed(1)} of ${needs.cpus ?? 1} CPUs)` : '')],
+    ['Peak memory', attempt.peak_memory && bytes(attempt.peak_memory) + (needs.mem ? ' of ' + bytes(needs.mem) : '')],
+  ];
+}
+
+export function Settings({task, facts = []}) {
+  const {spec} = task, chips = items => items.length > 0 && html`<${Chips} items=${items} />`, link = id => id && html`<${TaskLink} id=${id} />`;
+  const command = spec.handler ? `${spec.handler}(${spec.payload === undefined ? '' : JSON.stringify(spec.payload)})` : spec.name ? task.command.replace(spec.name + ': ', '') : task.command;
+  return html`<${Card} title="Details" padded>
+    ${!spec.workflow && html`<pre class="command" tabindex="0">${command}</pre>`}
+    <${Facts} items=${[
+      ...facts,
+      ['Ended', task.ended && dateTime(task.ended)],
+      ['Queue', !spec.workflow && html`<a href=${href('tasks', {queue: spec.queue || 'default'})}>${spec.queue || 'default'}</a>`],
+      ['Schedule', spec.schedule && html`<a href=${scheduleHref(spec.schedule)}>${spec.schedule}</a>`],
+      ['Labels', chips(pairs(spec.labels).map(label => html`<a href=${href('tasks', {label})}>${label}</a>`))],
+      ['Priority', spec.priority],
+      ['Resources', chips(Object.entries(spec.needs ?? {}).map(([name, n]) => `${name} ${amount(name, n)}`))],
+      ['Worker labels', chips(pairs(spec.on))],
+      ['Timeout', spec.timeout],
+      ['Automatic retries', spec.retries],
+      ['Directory', spec.dir],
+      ['Image', spec.image],
+      ['Constraint', spec.constraint],
+      ['Parent', link(spec.parent)],
+      ['Parameters', chips(pairs(spec.workflow?.params))],
+      ['Variables', chips(Object.keys(spec.env ?? {}))],
+      ['Secrets', chips(Object.values(spec.secrets ?? {}))],
+      ['Retry of', link(spec.retry_of || spec.retry_root)],
+      ['Hook', link(task.hook)],
+      ['Hook of', link(spec.hook_of)],
+    ]} />
+  <//>`;
+}
+
+const maxRelated = 10;
+
+function RelatedTable({title, tasks, total, more}) {
+  return total > 0 && html`<${Card} title=${title} tools=${total > tasks.length && (more ? html`<a href=${more}>Show all ${count(total)}</a>` : `${tasks.length} of ${count(total)}`)}>
+    <${TaskTable} label=${title} tasks=${tasks} brief empty="These tasks have left the history." />
+  <//>`;
+}
+
+// Related links to a task's dependencies, dependents and retries.
+export function Related({task}) {
+  const id = short(task.id), after = (task.spec.after ?? []).map(a => a.task), root = short(task.spec.retry_root || task.spec.retry_of || task.id);
+  const search = params => useGet('tasks/search', {...params, limit: maxRelated}, 5000).data;
+  const dependencies = useGet(after.length > 0 ? 'tasks/search' : null, {dependencies_of: id, limit: maxRelated}, 5000).data;
+  const dependents = search({dependents_of: id}), retries = search({retry_root: root});
+  return html`<>
+    ${dependencies && html`<${RelatedTable} title="Dependencies" ...${dependencies} more=${href('tasks', {dependencies_of: id})} />`}
+    ${dependents && html`<${RelatedTable} title="Dependents" ...${dependents} more=${href('tasks', {dependents_of: id})} />`}
+    ${retries?.total > 1 && html`<${RelatedTable} title="Original and retries" ...${retries} more=${href('tasks', {retry_root: root})} />`}
+  <//>`;
+}

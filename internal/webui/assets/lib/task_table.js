@@ -1,0 +1,37 @@
+// The table of task summaries from /v1/tasks/search.
+import {html} from './html.js';
+import {Bar, elementParts, State, Table, taskHref, Time, WorkerLink} from './components.js';
+import {count, elapsed, relative, short, sum, withoutEscapes} from './format.js';
+import {Icon} from './icons.js';
+
+function Title({task}) {
+  const parts = task.elements && elementParts(task.elements), title = task.name || task.command || task.kind;
+  return html`<div class="title">
+    <a class="row-link" href=${taskHref(task.id)}>
+      ${task.kind !== 'task' && html`<${Icon} name=${task.kind + 's'} /><span class="offscreen">${task.kind} </span>`}
+      <span class=${task.name ? '' : 'mono'}>${title}</span>
+    </a>
+    ${parts ? html`<span class="meter"><${Bar} parts=${parts} /><span>${count(task.elements.done)} / ${count(sum(parts.map(([, n]) => n)))}</span></span>`
+      : task.part > 0 ? html`<span class="meter"><${Bar} parts=${[['active', task.part]]} total=${1} /><span>${Math.floor(task.part * 100)}%</span></span>`
+      : task.name && task.command && html`<span class="mono muted optional">${task.command}</span>`}
+    ${task.error && html`<span class="error phone-only">${withoutEscapes(task.error)}</span>`}
+  </div>`;
+}
+
+// TaskTable shows check boxes if it gets a selection, which is a set of IDs.
+export function TaskTable({label, tasks, empty, stale, selection, onSelect, brief}) {
+  const toggle = (ids, checked) => onSelect(new Set(checked ? [...selection, ...ids] : [...selection].filter(id => !ids.includes(id))));
+  const box = (text, ids) => html`<input type="checkbox" aria-label=${text} checked=${ids.every(id => selection.has(id))} onChange=${event => toggle(ids, event.target.checked)} />`;
+  return html`<${Table} label=${label} rows=${tasks} rowKey=${task => task.id} empty=${empty} stale=${stale} columns=${[
+    selection && [box('Select all tasks on this page', tasks.map(task => task.id)), task => box('Select task ' + short(task.id), [task.id]), 'check'],
+    ['ID', task => short(task.id), 'number muted'],
+    ['Task', task => html`<${Title} task=${task} />`, 'grow'],
+    ['State', task => html`<${State} state=${task.state} />`],
+    tasks.some(task => task.error) && ['Error', task => task.error && html`<span class=${task.group === 'failed' ? 'error' : 'muted'} title=${withoutEscapes(task.error)}>${withoutEscapes(task.error)}</span>`, 'grow optional'],
+    ['Duration', task => task.next ? relative(task.next) : elapsed(task.started, task.ended), 'number optional'],
+    !brief && ['Owner', task => task.owner, 'optional clip'],
+    !brief && ['Queue', task => task.kind !== 'workflow' && task.queue, 'spacious clip'],
+    !brief && tasks.some(task => task.worker) && ['Worker', task => html`<${WorkerLink} instance=${task.worker} />`, 'spacious clip'],
+    ['Submitted', task => html`<${Time} at=${task.submitted} />`, 'number muted optional'],
+  ]} />`;
+}

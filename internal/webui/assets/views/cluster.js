@@ -1,0 +1,25 @@
+// The masters and the coordination servers, with their roles.
+import {html} from '../lib/html.js';
+import {session} from '../lib/api.js';
+import {Card, Header, Notice, Pending, State, Table, Time} from '../lib/components.js';
+import {bytes, count} from '../lib/format.js';
+import {useGet} from '../lib/poll.js';
+import {href} from '../lib/router.js';
+
+export function Cluster() {
+  const masters = useGet('cluster/masters'), servers = useGet('cluster/servers', {}, 3000), number = text => text && count(Number(text));
+  return html`<>
+    <${Header} title="Cluster">${!session.token && html`<a class="button" href=${href('tree')}>Browse znodes</a>`}<//>
+    <${Card} id="masters" title="Masters" tools=${masters.data?.term && html`<span class="muted">Term ${masters.data.term}</span>`}>
+      ${!masters.data ? html`<${Pending} poll=${masters} />` : masters.data.error ? html`<${Notice} tone="failed">The masters are unknown, because ${masters.data.error}.<//>` : html`<${Table} label="Masters" rows=${masters.data.masters} columns=${[
+        ['Master', m => m.addr, 'grow mono'], ['Role', m => html`<${State} state=${m.role} tone=${m.role === 'active' ? 'done' : 'waiting'} />`],
+        masters.data.masters.some(m => m.api) && ['API', m => m.api, 'mono optional'], ['Version', m => m.version, 'optional'], ['Started', m => html`<${Time} at=${m.since} />`, 'number muted'],
+      ]} />`}
+    <//>
+    <${Card} id="servers" title="Coordination servers">${!servers.data ? html`<${Pending} poll=${servers} />` : html`<${Table} label="Servers" rows=${servers.data.servers} columns=${[
+      ['Server', s => html`<div class="title"><span class="mono">${s.server}</span><span class="error">${s.error}</span></div>`, 'grow'], ['Role', s => html`<${State} state=${s.state} />`],
+      servers.data.servers.some(s => s.behind !== undefined) && ['Lag', s => s.behind, 'number'], ['Sessions', s => number(s.sessions), 'number optional'], ['Znodes', s => number(s.znodes), 'number'],
+      ['Data', s => s.bytes && bytes(Number(s.bytes)), 'number optional'], ['Version', s => s.version, 'spacious clip'],
+    ]} />`}<//>
+  <//>`;
+}

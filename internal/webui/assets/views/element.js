@@ -1,0 +1,54 @@
+// The page of one element of an array.
+import {html} from '../lib/html.js';
+import {call, collect, owns} from '../lib/api.js';
+import {Card, Facts, Header, Notice, Pending, State, taskHref} from '../lib/components.js';
+import {ask} from '../lib/dialogs.js';
+import {dateTime, prettyJSON, short} from '../lib/format.js';
+import {Output} from '../lib/output.js';
+import {useGet, usePoll} from '../lib/poll.js';
+import {href, navigate} from '../lib/router.js';
+import {Failure, Private, usageFacts} from '../lib/task_parts.js';
+import {loadElements} from './array.js';
+
+function Action({id, number, isFinished}) {
+  const name = `element ${id}.${number}`, body = {select: [number]};
+  const retry = () => ask({title: `Retry ${name}?`, body: 'The element runs again, as a new array.', verb: 'Retry ' + name, run: async () => {
+    const created = await call('POST', `tasks/${id}/elements/retry`, {body});
+    navigate(taskHref(short(created.id) + '.' + number));
+    return `Retried ${name}.`;
+  }});
+  const cancel = () => ask({title: `Cancel ${name}?`, body: 'The other elements continue.', verb: 'Cancel ' + name, danger: true, run: async () => {
+    const failed = (await collect('POST', `tasks/${id}/elements/cancel`, {body})).find(report => report.error);
+    if (failed) throw new Error(failed.error.detail);
+    return `Cancelled ${name}.`;
+  }});
+  return isFinished ? html`<button data-key="r" onClick=${retry}>Retry</button>` : html`<button data-key="c" onClick=${cancel}>Cancel</button>`;
+}
+
+export function Element({id, element: number}) {
+  const array = useGet('tasks/' + encodeURIComponent(id), {}, 0), task = array.data, mayRead = task && owns(task.owner);
+  const poll = usePoll(mayRead ? id + '.' + number : null, signal => loadElements(task.id, {select: number, limit: 1}, signal));
+  const element = poll.data?.elements[0], isFinished = element && !['waiting', 'running'].includes(element.state), record = element?.record;
+  const header = html`<${Header} title=${`Element ${short(id)}.${number}`} parents=${[['Arrays', href('arrays')], [task?.spec.name || 'Array ' + short(id), taskHref(id)]]} badge=${element && html`<${State} state=${element.state} />`}>
+    ${element && html`<${Action} id=${short(task.id)} number=${number} isFinished=${isFinished} />`}
+  <//>`;
+  if (!element) {
+    return html`<>${header}${task && !mayRead ? html`<${Private} owner=${task.owner} />` : poll.data ? html`<${Notice} tone="failed">The array has no element ${number}.<//>` : html`<${Pending} poll=${task ? poll : array} />`}<//>`;
+  }
+  return html`<>
+    ${header}
+    ${poll.data.warning && html`<${Notice}>${poll.data.warning}<//>`}
+    <${Failure} attempt=${record} />
+    <div class="columns">
+      <div>${record ? html`<${Output} id=${task.id} element=${number} version=${record.ended} />` : html`<${Notice} tone="waiting">${isFinished ? 'No worker has output of this element.' : 'The output appears when the element has finished.'}<//>`}</div>
+      <div>
+        <${Card} title="Details" padded><${Facts} items=${[
+          ['Value', element.value && html`<span class="mono">${element.value}</span>`], ['Exit code', element.exit !== undefined && String(element.exit)],
+          ...usageFacts(record ?? {worker: element.worker, started: element.progress?.started}, task.spec.needs),
+          ['Progress', element.progress?.text], ['Ended', record?.ended && dateTime(record.ended)],
+        ]} /><//>
+        ${(element.result || element.missing) && html`<${Card} title="Result" padded><pre class="command" tabindex="0">${element.missing ? 'The result is unavailable.' : prettyJSON(element.result)}</pre><//>`}
+      </div>
+    </div>
+  <//>`;
+}

@@ -1,0 +1,71 @@
+// The page of one schedule: a grid of steps by runs, and the list of runs.
+import {html, useLayoutEffect, useRef} from '../lib/html.js';
+import {owns} from '../lib/api.js';
+import {Card, Coverage, Empty, Header, Notice, Pager, Pending, State, Table, taskHref, toneOf} from '../lib/components.js';
+import {dateTime, day, duration, elapsed, minute, relative, short, withoutEscapes, words} from '../lib/format.js';
+import {Icon} from '../lib/icons.js';
+import {useGet} from '../lib/poll.js';
+import {href} from '../lib/router.js';
+import {confirmAction, confirmResume} from '../lib/task_actions.js';
+import {ScheduleActions, ScheduleState} from './schedules.js';
+
+const stepsPerPage = 50;
+const timeOf = run => run.scheduled_at ?? run.submitted;
+
+function Cell({id, state, label, reused}) {
+  const tone = toneOf(state), text = `${label}: ${words(state)}${reused ? ' in an earlier run' : ''}`;
+  return html`<a class="cell ${tone} ${reused ? 'reused' : ''}" href=${taskHref(id)} title=${text} aria-label=${text}><${Icon} name=${tone} /></a>`;
+}
+
+function Grid({runs, steps}) {
+  const box = useRef();
+  runs = [...runs].reverse();
+  useLayoutEffect(() => box.current.scrollTo(box.current.scrollWidth, 0), [runs.at(-1).id]);
+  return html`<div ref=${box} class="scroll"><table class="run-grid">
+    <thead><tr><th scope="col">Step</th>${runs.map(run => html`<th scope="col">${day(timeOf(run))}<br />${minute(timeOf(run))}</th>`)}<td></td></tr></thead>
+    <tbody>
+      <tr><th scope="row"><strong>Whole run</strong></th>${runs.map(run => html`<td key=${run.id}><${Cell} id=${run.id} state=${run.state} label=${'Run ' + short(run.id)} /></td>`)}<td></td></tr>
+      ${steps.map(name => html`<tr key=${name}><th scope="row">${name}</th>${runs.map(run => {
+        const step = Object.hasOwn(run.steps ?? {}, name) && run.steps[name];
+        return html`<td key=${run.id}>${step && html`<${Cell} ...${step} label=${`${name} of run ${short(run.id)}${step.seconds ? ', ' + duration(step.seconds) : ''}`} />`}</td>`;
+      })}<td></td></tr>`)}
+    </tbody>
+  </table></div>`;
+}
+
+function RunAction({run}) {
+  if (!owns(run.owner)) return null;
+  if (!run.ended) return html`<button onClick=${() => confirmAction('cancel', [run.id], `${run.kind} ${short(run.id)}`)}>Cancel</button>`;
+  return ['failed', 'closed'].includes(run.group) && html`<button onClick=${() => confirmResume(run.id, run.kind)}>Resume</button>`;
+}
+
+export function Schedule({name, params}) {
+  const path = 'schedules/' + encodeURIComponent(name), poll = useGet(path, {}, 3000), schedule = poll.data;
+  const grid = useGet(path + '/runs', {cursor: params.cursor, offset: params.offset}), {data} = grid;
+  const about = schedule && [`${schedule.cron} ${schedule.zone ?? ''}`, schedule.owner && 'owned by ' + schedule.owner, !schedule.paused && schedule.next[0] && `next run ${relative(schedule.next[0])} (${dateTime(schedule.next[0])})`];
+  return html`<>
+    <${Header} title=${name} parents=${[['Schedules', href('schedules')]]} badge=${schedule && html`<${ScheduleState} state=${schedule.state} />`} about=${about?.filter(Boolean).join(' · ')}>
+      ${schedule && html`<${ScheduleActions} schedule=${schedule} />`}
+    <//>
+    ${poll.error && html`<${Pending} poll=${poll} />`}
+    ${(schedule?.broken || schedule?.error) && html`<${Notice} tone="failed" title="The schedule cannot create tasks">${schedule.broken || schedule.error}<//>`}
+    <${Coverage} data=${data} />
+    ${!data ? html`<${Pending} poll=${grid} />` : data.runs.length === 0 ? html`<${Card}><${Empty}>No runs yet.<//><//>` : html`<>
+      <${Card} id="grid" title="Steps by run">
+        <${Grid} runs=${data.runs} steps=${data.steps} />
+        <${Pager} shown=${data.steps.length} total=${data.total} size=${stepsPerPage} />
+      <//>
+      <${Card} id="runs" title="Runs">
+        <${Table} label="Runs" rows=${data.runs} rowKey=${run => run.id} columns=${[
+          ['ID', run => short(run.id), 'number muted optional'],
+          ['Scheduled for', run => html`<a class="row-link" href=${taskHref(run.id)}>${dateTime(timeOf(run))}</a>`],
+          ['State', run => html`<${State} state=${run.state} />`],
+          ['Error', run => html`<span class=${run.group === 'failed' ? 'error' : 'muted'}>${withoutEscapes(run.error ?? '')}</span>`, 'grow optional'],
+          ['Duration', run => elapsed(run.started, run.ended), 'number optional'],
+          ['', run => html`<${RunAction} run=${run} />`],
+        ]} />
+        <${Pager} shown=${data.runs.length} next=${data.next} />
+      <//>
+    <//>`}
+  <//>`;
+}

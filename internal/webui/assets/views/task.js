@@ -1,0 +1,96 @@
+// The page of one task. Arrays and workflows have views of their own.
+import {html} from '../lib/html.js';
+import {download, owns, send, stream} from '../lib/api.js';
+import {Card, Empty, Header, Meter, Notice, Pending, State, Table, WorkerLink} from '../lib/components.js';
+import {bytes, dateTime, elapsed, percent, prettyJSON, short, textOf} from '../lib/format.js';
+import {Icon} from '../lib/icons.js';
+import {Output} from '../lib/output.js';
+import {useGet, usePoll} from '../lib/poll.js';
+import {href, withParams} from '../lib/router.js';
+import {kindOf} from '../lib/task_actions.js';
+import {Failure, Private, Related, Settings, TaskHeader, usageFacts} from '../lib/task_parts.js';
+import {JobArray} from './array.js';
+import {Workflow} from './workflow.js';
+
+const maxResult = 64 << 10, maxFiles = 200, maxAttempts = 50;
+
+async function readResult(id, signal) {
+  const reader = (await send('GET', `tasks/${id}/result`, {signal})).body.pipeThrough(new TextDecoderStream()).getReader();
+  let text = '';
+  for (let chunk; text.length <= maxResult && !(chunk = await reader.read()).done;) text += chunk.value;
+  reader.cancel();
+  return text;
+}
+
+function Result({task}) {
+  const poll = usePoll(task.id, signal => readResult(task.id, signal), 0), stored = textOf(task.last.result);
+  const text = poll.data ?? (poll.error && stored ? stored : undefined);
+  return html`<${Card} title="Result" id="result" tools=${poll.data && html`<button onClick=${() => download(`tasks/${task.id}/result`, {}, `${short(task.id)}.result`)}><${Icon} name="download" />Download</button>`}>
+    ${text === undefined ? html`<${Pending} poll=${poll} />` : html`<div class="padded">
+      <pre class="command" tabindex="0">${prettyJSON(text.slice(0, maxResult))}</pre>
+      ${text.length > maxResult && html`<p class="muted">Only the first ${bytes(maxResult)} are shown.</p>`}
+    </div>`}
+  <//>`;
+}
+
+function Files({task}) {
+  const poll = usePoll(task.id, async signal => {
+    const files = [];
+    await stream('GET', `tasks/${task.id}/files`, {signal}, file => file.type !== 'file' || files.push({...file, path: textOf(file.path)}) <= maxFiles);
+    return files;
+  }, 0);
+  const save = path => download(`tasks/${task.id}/files/` + path.split('/').map(encodeURIComponent).join('/'), {}, path.split('/').pop());
+  return html`<${Card} title="Files" id="files" tools=${poll.data && html`<button onClick=${() => download(`tasks/${task.id}/archive`, {}, task.id + '.tar')}><${Icon} name="download" />All as tar</button>`}>
+    ${!poll.data ? html`<${Pending} poll=${poll} />` : html`<>
+      <${Table} label="Files" rows=${poll.data.slice(0, maxFiles)} empty="No regular files." columns=${[
+        ['File', file => html`<button class="plain mono" title=${'Download ' + file.path} onClick=${() => save(file.path)}>${file.path}</button>`, 'grow'], ['Size', file => bytes(file.size), 'number'],
+      ]} />
+      ${poll.data.length > maxFiles && html`<${Empty}>Only the first ${maxFiles} files are listed.<//>`}
+    <//>`}
+  <//>`;
+}
+
+function Attempts({task}) {
+  const current = task.current && {...task.current, started: task.current.assigned, outcome: task.phase};
+  const attempts = [...task.runs, current].filter(Boolean).slice(-maxAttempts).reverse();
+  return attempts.length > 0 && html`<${Card} title="Attempts" id="attempts"><${Table} label="Attempts" rows=${attempts} rowKey=${a => a.attempt} columns=${[
+    ['Attempt', a => a.attempt, 'number'],
+    ['Outcome', a => html`<${State} state=${a.outcome} />`],
+    ['Worker', a => html`<${WorkerLink} instance=${a.worker} />`, 'grow'],
+    ['Exit', a => a.signal ?? a.exit, 'number optional'],
+    ['Started', a => a.started && dateTime(a.started), 'muted spacious'],
+    ['Duration', a => elapsed(a.started, a.ended), 'number'],
+    attempts.length > 1 && owns(task.owner) && ['', a => html`<a href=${withParams({attempt: a === attempts[0] ? '' : a.attempt})} aria-label=${'Output of attempt ' + a.attempt}>Output</a>`],
+  ]} /><//>`;
+}
+
+function PlainTask({task, params}) {
+  const last = task.last ?? {}, mayRead = owns(task.owner), attempt = Number(params.attempt) || undefined, {progress, current} = task;
+  const facts = current
+    ? [['Worker', html`<${WorkerLink} instance=${current.worker} />`], ['Running for', elapsed(current.assigned)],
+      ['Progress', progress?.at && html`<><${Meter} used=${progress.part} total=${1} format=${percent} /> ${progress.text}<//>`]]
+    : [['Exit code', task.exit !== undefined && String(task.exit)], ...usageFacts(last, task.spec.needs), ['Next attempt', task.next && dateTime(task.next)]];
+  return html`<>
+    ${!current && html`<${Failure} attempt=${last} />`}
+    ${last.warning && html`<${Notice}>${last.warning}<//>`}
+    <div class="columns">
+      <div>
+        ${mayRead ? html`<${Output} key=${attempt} id=${task.id} attempt=${attempt} live=${!attempt && !task.ended} />` : html`<${Private} owner=${task.owner} />`}
+        <${Attempts} task=${task} />
+        <${Related} task=${task} />
+      </div>
+      <div>
+        <${Settings} task=${task} facts=${facts} />
+        ${mayRead && task.ended && (last.result || last.result_bytes > 0) && html`<${Result} task=${task} />`}
+        ${mayRead && task.ended && (last.files > 0 || last.artifacts) && html`<${Files} task=${task} />`}
+      </div>
+    </div>
+  <//>`;
+}
+
+export function Task({id, params}) {
+  const poll = useGet('tasks/' + encodeURIComponent(id), {retries: true, pending: true}, 1500), task = poll.data;
+  if (!task) return html`<><${Header} title=${'Task ' + id} parents=${[['Tasks', href('tasks')]]} /><${Pending} poll=${poll} /><//>`;
+  const Body = {task: PlainTask, array: JobArray, workflow: Workflow}[kindOf(task)];
+  return html`<><${TaskHeader} task=${task} /><${Body} task=${task} params=${params} /><//>`;
+}

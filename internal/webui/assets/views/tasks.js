@@ -1,0 +1,60 @@
+// The list of tasks, arrays or workflows, with filters and bulk actions.
+import {html, useEffect, useState} from '../lib/html.js';
+import {get, owns, session} from '../lib/api.js';
+import {Card, Choice, Coverage, Filter, Header, Pager, Pending, Tabs} from '../lib/components.js';
+import {notify} from '../lib/dialogs.js';
+import {capitalize, count, plural, sum, words} from '../lib/format.js';
+import {useGet} from '../lib/poll.js';
+import {withParams} from '../lib/router.js';
+import {confirmAction} from '../lib/task_actions.js';
+import {TaskTable} from '../lib/task_table.js';
+
+const filterNames = ['q', 'state', 'owner', 'queue', 'worker', 'label', 'from', 'to', 'schedule', 'failed_on', 'dependents_of', 'dependencies_of', 'retry_root'];
+const groups = [['waiting', 'Waiting'], ['active', 'Running'], ['failed', 'Failed'], ['done', 'Done'], ['closed', 'Cancelled or skipped'], ['retried', 'Retried']];
+const states = ['held', 'scheduled', 'blocked', 'timed_out', 'cancelled', 'skipped', 'expired', 'lost', 'dead'];
+const maxSelection = 10000;
+
+function BulkActions({selection, onSelect, filter, total}) {
+  const button = (action, text, key) => html`<button data-key=${key} onClick=${() => confirmAction(action, [...selection], plural(selection.size, 'task'), () => onSelect(new Set()))}>${text}</button>`;
+  const selectAll = () => get('tasks/search', {...filter, ids: true, limit: maxSelection}).then(result => onSelect(new Set(result.ids)), error => notify(error.message, 'failed'));
+  return html`<div class="bulk">
+    <span><strong>${count(selection.size)} selected</strong>
+      ${selection.size < Math.min(total, maxSelection) && html`<button class="plain" onClick=${selectAll}>${total > maxSelection ? `Select the newest ${count(maxSelection)}` : `Select all ${count(total)}`}</button>`}
+      <button class="plain" onClick=${() => onSelect(new Set())}>Clear</button>
+    </span>
+    <span class="actions">${button('retry', 'Retry', 'r')}${button('hold', 'Hold')}${button('release', 'Release')}${button('cancel', 'Cancel', 'c')}${button('remove', 'Delete')}</span>
+  </div>`;
+}
+
+export function Tasks({kind, params}) {
+  const filter = {kind, ...Object.fromEntries(filterNames.map(name => [name, params[name]]))};
+  filter.q ??= params.name;
+  const poll = useGet('tasks/search', {...filter, cursor: params.cursor}), {data} = poll;
+  const [selection, setSelection] = useState(new Set()), noun = (kind ?? 'task') + 's', isFiltered = filterNames.some(name => filter[name]);
+  useEffect(() => setSelection(new Set()), [JSON.stringify(filter)]);
+  const tally = n => data && (n ?? 0);
+  return html`<>
+    <${Header} title=${capitalize(noun)} />
+    <div class="filters">
+      <${Filter} name="q" label="Search names, commands and errors" wide />
+      <${Filter} name="owner" label="Owner" /><${Filter} name="queue" label="Queue" /><${Filter} name="worker" label="Worker" /><${Filter} name="label" label="Label" />
+      <${Choice} name="state" label="State" options=${[['', 'Any state'], ...groups, ...states.map(state => [state, capitalize(words(state))]), ['failed,retried', 'Failed or retried']]} />
+      <${Choice} name="from" label="Submitted" options=${[['', 'Any time'], ['15m', 'Last 15 minutes'], ['1h', 'Last hour'], ['24h', 'Last 24 hours'], ['7d', 'Last 7 days']]} />
+      ${session.token && !params.owner && html`<a class="button" href=${withParams({owner: session.user.owner, cursor: ''})}>Mine</a>`}
+      ${['to', 'schedule', 'failed_on', 'dependents_of', 'dependencies_of', 'retry_root'].filter(name => params[name]).map(name => html`<span class="chip">${words(name)} ${params[name]}</span>`)}
+      ${isFiltered && html`<a href=${'#/' + noun}>Clear filters</a>`}
+    </div>
+    <${Coverage} data=${data} />
+    <${Card}>
+      <div class="card-header">
+        <${Tabs} label="States" name="state" value=${params.state} options=${[['', 'All', tally(sum(Object.values(data?.groups ?? {})))], ...groups.map(([group, text]) => [group, text, tally(data?.groups[group])])]} />
+      </div>
+      ${!data ? html`<${Pending} poll=${poll} />` : html`<>
+        <${TaskTable} label=${capitalize(noun)} tasks=${data.tasks} stale=${poll.stale} selection=${owns(session.user.owner) && selection} onSelect=${setSelection}
+          empty=${isFiltered ? `No ${noun} match the filters.` : html`<>No ${noun} yet. Submit one with <code>${{workflow: 'mw submit --file FILE', array: 'mw each'}[kind] ?? 'mw submit'}</code>.<//>`} />
+        <${Pager} shown=${data.tasks.length} total=${data.total} next=${data.next} />
+      <//>`}
+    <//>
+    ${selection.size > 0 && html`<${BulkActions} selection=${selection} onSelect=${setSelection} filter=${filter} total=${data?.total ?? 0} />`}
+  <//>`;
+}

@@ -1,0 +1,49 @@
+// The page of one worker name, which covers all of its instances.
+import {html} from '../lib/html.js';
+import {Card, Chips, Facts, Header, Notice, Pending, State} from '../lib/components.js';
+import {amount, count, dateTime, pairs} from '../lib/format.js';
+import {LaneLegend, Lanes} from '../lib/lanes.js';
+import {PeriodTabs} from '../lib/period.js';
+import {useGet} from '../lib/poll.js';
+import {href} from '../lib/router.js';
+import {TaskTable} from '../lib/task_table.js';
+import {WorkerEvents} from './timeline.js';
+import {DrainButton, Usage} from './workers.js';
+
+function Instance({worker, withAction}) {
+  const chips = items => items?.length > 0 && html`<${Chips} items=${items} />`;
+  const usage = resource => worker.capacity?.[resource] && html`<${Usage} worker=${worker} resource=${resource} />`;
+  const others = Object.entries(worker.offers ?? {}).filter(([name]) => !['cpus', 'mem', 'gpus'].includes(name));
+  return html`<${Card} title=${worker.instance} tools=${withAction && html`<${DrainButton} worker=${worker} />`} padded><${Facts} items=${[
+    ['Health', html`<${State} state=${worker.state} />`], ['CPUs', usage('cpus')], ['Memory', usage('mem')], ['GPUs', usage('gpus')],
+    ['Other resources', chips(others.map(([name, n]) => `${name} ${amount(name, worker.used?.[name])} / ${amount(name, n)}`))],
+    ['Last hour', `${count(worker.done)} done, ${count(worker.failed)} failed`],
+    ['Host', worker.host], ['Process ID', worker.pid], ['Version', worker.version], ['Joined', worker.since && dateTime(worker.since)], ['Time limit', worker.deadline && dateTime(worker.deadline)],
+    ['Queues', chips(worker.queues) || 'all'], ['Handlers', chips(worker.handlers)], ['Labels', chips(pairs(worker.labels))],
+  ]} /><//>`;
+}
+
+function TaskCard({title, filter, empty}) {
+  const poll = useGet('tasks/search', {...filter, limit: 10}, 3000), {data} = poll;
+  return html`<${Card} title=${title} tools=${data?.total > 10 && html`<a href=${href('tasks', filter)}>Show all ${count(data.total)}</a>`}>
+    ${data ? html`<${TaskTable} label=${title} tasks=${data.tasks} brief empty=${empty} />` : html`<${Pending} poll=${poll} />`}
+  <//>`;
+}
+
+export function Worker({name, params}) {
+  const {from = '15m', to} = params, poll = useGet('cluster/workers', {q: name, exact: true}), timeline = useGet('cluster/timeline', {from, to, worker: name, exact: true}).data;
+  const instances = poll.data?.workers ?? [], [first] = instances;
+  return html`<>
+    <${Header} title=${name} parents=${[['Workers', href('workers')]]} badge=${poll.data && html`<${State} state=${first?.state ?? 'gone'} />`}>
+      ${instances.length === 1 && html`<${DrainButton} worker=${first} />`}
+      <${PeriodTabs} from=${from} options=${['5m', '15m', '1h', '24h']} />
+    <//>
+    ${!poll.data ? html`<${Pending} poll=${poll} />` : !first && html`<${Notice}>No worker with this name is registered. This page shows its past work.<//>`}
+    ${instances.filter(worker => worker.reason).map(worker => html`<${Notice} tone="failed" title=${`This worker is ${worker.state}`}>${worker.reason}<//>`)}
+    ${instances.map(worker => html`<${Instance} key=${worker.instance} worker=${worker} withAction=${instances.length > 1} />`)}
+    ${timeline && html`<${Card} title="Attempts" tools=${html`<${LaneLegend} />`}><${Lanes} data=${timeline} /><//>`}
+    <${TaskCard} title="Recent failures" filter=${{failed_on: name}} empty="No attempt has failed on this worker." />
+    <${TaskCard} title="Running tasks" filter=${{worker: name, state: 'active'}} empty="No tasks are running." />
+    ${timeline && html`<${WorkerEvents} data=${timeline} />`}
+  <//>`;
+}

@@ -1,0 +1,40 @@
+// The list of workers.
+import {html} from '../lib/html.js';
+import {call, isAdmin} from '../lib/api.js';
+import {Card, Filter, Header, Meter, Pager, Pending, State, Table, Time, workerHref} from '../lib/components.js';
+import {ask, perform} from '../lib/dialogs.js';
+import {amount, count, pairs, usedOf} from '../lib/format.js';
+import {useGet} from '../lib/poll.js';
+
+const pageSize = 50;
+
+export function DrainButton({worker: {name, instance, state}}) {
+  const set = draining => call('PUT', `workers/${encodeURIComponent(instance)}/drain`, {body: {draining}}).then(() => `${draining ? 'Drained' : 'Undrained'} ${name}.`);
+  if (!isAdmin() || ['gone', 'draining'].includes(state)) return null;
+  return html`<>
+    ${['drained', 'quarantined'].includes(state) && html`<button onClick=${() => perform(() => set(false))}>Undrain</button>`}
+    ${state !== 'drained' && html`<button onClick=${() => ask({title: `Drain ${name}?`, body: 'The worker finishes its tasks and gets no new tasks.', verb: 'Drain', run: () => set(true)})}>Drain</button>`}
+  <//>`;
+}
+
+export const Usage = ({worker, resource}) => html`<${Meter} used=${usedOf(worker.used, resource)} total=${worker.capacity?.[resource]} format=${n => amount(resource, n)} />`;
+
+export function Workers({params}) {
+  const poll = useGet('cluster/workers', {q: params.q, offset: params.offset}), {data} = poll;
+  const resource = (title, name, kind) => data.workers.some(w => w.capacity?.[name]) && [title, w => html`<${Usage} worker=${w} resource=${name} />`, kind];
+  return html`<>
+    <${Header} title="Workers" about=${Object.entries(data?.states ?? {}).map(([state, n]) => `${count(n)} ${state}`).join(' · ')}><${Filter} name="q" label="Name, state or label" /><//>
+    <${Card}>${!data ? html`<${Pending} poll=${poll} />` : html`<>
+      <${Table} label="Workers" rows=${data.workers} rowKey=${w => w.instance} empty=${params.q ? 'No workers match.' : html`<>No workers are registered. Start one with <code>mw worker</code>.<//>`} columns=${[
+        ['Worker', w => html`<div class="title"><a class="row-link" href=${workerHref(w.instance)}>${w.name}</a><span class=${w.reason ? 'error' : 'muted'} title=${w.reason}>${w.reason ?? pairs(w.labels).join(' ')}</span></div>`, 'grow'],
+        ['State', w => html`<${State} state=${w.state} />`],
+        resource('CPUs', 'cpus', 'optional'), resource('Memory', 'mem', 'spacious'), resource('GPUs', 'gpus', 'spacious'),
+        ['Done (1h)', w => count(w.done), 'number optional'],
+        ['Failed (1h)', w => html`<span class=${w.failed > 0 ? 'error' : ''}>${count(w.failed)}</span>`, 'number'],
+        ['Joined', w => html`<${Time} at=${w.since} />`, 'number muted spacious'],
+        isAdmin() && ['', w => html`<span class="actions"><${DrainButton} worker=${w} /></span>`, 'optional'],
+      ]} />
+      <${Pager} shown=${data.workers.length} total=${data.total} size=${pageSize} />
+    <//>`}<//>
+  <//>`;
+}

@@ -1,0 +1,93 @@
+package master
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/mwqueue/mw/direct"
+	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/task"
+)
+
+// A Member describes a master process.
+type Member struct {
+	Addr    string    `json:"addr"`
+	API     string    `json:"api,omitempty"` // the URL of its HTTP API, if it serves the API
+	Version string    `json:"version,omitempty"`
+	Since   time.Time `json:"since"` // when the process started
+}
+
+// AdvertiseAPI sets the URL that [View] reports for this master's HTTP API. It must be called before
+// Run.
+func (m *Master) AdvertiseAPI(url string) { m.api = url }
+
+func (m *Master) member() Member {
+	return Member{Addr: m.advertised, API: m.api, Version: m.cfg.Version, Since: m.created}
+}
+
+// A standbyList holds the standbys that are connected to the active master. Standbys have no znodes.
+// Instead, each standby keeps one request open for as long as it stands by.
+type standbyList struct {
+	mu      sync.Mutex // protects members
+	members map[*http.Request]Member
+}
+
+// ServeHTTP serves GET /standby?addr=ADDR&api=URL&version=V&since=TIME.
+func (l *standbyList) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	field := func(name string) string { return r.FormValue(name)[:min(len(r.FormValue(name)), 300)] }
+	since, _ := time.Parse(time.RFC3339, field("since")) // the time is only for display
+	l.mu.Lock()
+	if l.members == nil {
+		l.members = make(map[*http.Request]Member)
+	}
+	l.members[r] = Member{Addr: field("addr"), API: field("api"), Version: field("version"), Since: since}
+	l.mu.Unlock()
+	_ = http.NewResponseController(w).Flush() // an error also ends the request's context
+	<-r.Context().Done()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.members, r)
+}
+
+// after returns the given master, followed by the standbys in the order of their addresses.
+func (l *standbyList) after(self Member) []Member {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	all := []Member{self}
+	for _, m := range l.members {
+		all = append(all, m)
+	}
+	slices.SortFunc(all[1:], func(a, b Member) int { return cmp.Compare(a.Addr, b.Addr) })
+	return slices.Compact(all)
+}
+
+// announceInterval is the pause before a standby announces itself again after a failure.
+const announceInterval = 10 * time.Second
+
+// announceStandby keeps this master in the active master's [standbyList] until ctx is done.
+func (c *candidate) announceStandby(ctx context.Context, active task.Direct) {
+	m := c.m.member()
+	query := url.Values{"addr": {m.Addr}, "api": {m.API}, "version": {m.Version}, "since": {m.Since.Format(time.RFC3339)}}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://localhost/standby?"+query.Encode(), nil)
+	if err != nil || !direct.IsHere(active.Addr, c.s.LocalAddr()) {
+		return
+	}
+	for {
+		if resp, err := direct.Transport(active, active.Addr).RoundTrip(req); err == nil {
+			_, _ = io.Copy(io.Discard, resp.Body) // returns when the connection closes
+			resp.Body.Close()
+			if resp.StatusCode == http.StatusNotFound { // the active master is older
+				return
+			}
+		}
+		if ctxtime.Sleep(ctx, announceInterval) != nil {
+			return
+		}
+	}
+}
