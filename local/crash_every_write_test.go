@@ -82,12 +82,9 @@ var uncoveredWrites = map[string]string{
 	"master delete /blobstore/pins": "needs an hour; package internal/blobstore tests pins while masters crash",
 	"master create /blobstore/*":    "masters without a direct endpoint write no server record", "master delete /blobstore/*": "see /blobstore/*", "master set /blobstore/servers/*": "see /blobstore/*",
 	"client create /groups": "see /locks", "client delete /groups": "see /locks",
-	"master create /private-secrets": "idempotent writes that change no task, like those to /secrets", "master delete /private-secrets": "no operation deletes an owner's znode",
-	"master create /private-secrets/*": "see /private-secrets", "master delete /private-secrets/*": "see /private-secrets", "master set /private-secrets/*/*": "see /private-secrets",
-	"master create /leases": "the scenario has no remote worker; package internal/api/server tests leases", "master delete /leases": "see /leases", "master set /leases/*": "see /leases",
-	"master create /webhooks": "an administrator makes these writes, as the scenario's client does", "master create /webhooks/hosts": "see /webhooks",
+	"master delete /private-secrets": "no operation deletes an owner's znode",
+	"master create /webhooks":        "an administrator makes these writes, as the scenario's client does", "master create /webhooks/hosts": "see /webhooks",
 	"master delete /webhooks/hosts": "see /webhooks", "master set /webhooks/hosts/*": "see /webhooks",
-	"master create /tokens": "a single write that changes no task", "master delete /tokens": "see /tokens",
 	"master delete /removals": "needs 1,000 removals; it is part of the transaction that creates a removal record",
 }
 

@@ -59,6 +59,9 @@ var scenarioSteps = []struct {
 	{"a secret is created, replaced and removed", func(ctx context.Context, _ *scenario, c *submit.Client) error {
 		return errors.Join(c.SetSecret(ctx, "key", "first"), c.SetSecret(ctx, "key", "second"), c.RemoveSecret(ctx, "key"))
 	}},
+	{"a token is created and revoked", manageToken},
+	{"a private secret is created, replaced and removed", managePrivateSecret},
+	{"a remote worker runs a task, and another one disappears", runRemoteWorkers},
 	{"webhooks are retried and then fail", deliverWebhooks},
 	{"a held task is released", func(ctx context.Context, _ *scenario, c *submit.Client) error {
 		return submitAndRelease(ctx, c, task.Spec{Key: "held", Handler: "succeed", Held: true})

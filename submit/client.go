@@ -121,6 +121,11 @@ func (c *Client) Connect(ctx context.Context) error {
 	return c.withSession(ctx, func(*coordinator.Session) error { return nil })
 }
 
+// Session returns the client's current session. It is for mw's own packages.
+func (c *Client) Session(ctx context.Context) (*coordinator.Session, error) {
+	return c.sessions.Session(ctx)
+}
+
 // Close closes the client's session. Calls in progress return an error that wraps
 // [coordinator.ErrClosed].
 func (c *Client) Close() error {

@@ -74,6 +74,9 @@ type Query struct {
 	// Brief omits [Task].Last from finished tasks, because that field can be large. [Client.Tasks]
 	// ignores Brief.
 	Brief bool
+
+	// MaxBytes, if positive, ends a page of [Client.Tasks] early, once its specs have this many bytes.
+	MaxBytes int
 }
 
 func (q Query) hasFilter() bool {
@@ -181,6 +184,7 @@ type lister struct {
 	q           Query
 	assignments map[task.ID]assignment
 	retried     retryIndex
+	bytes       int     // the approximate size of the listed tasks
 	last        task.ID // the last task examined before the page was full
 }
 
@@ -193,13 +197,16 @@ func (l *lister) take(ctx context.Context, s *coordinator.Session, tasks []Task,
 	l.Read += len(tasks)
 	for _, t := range tasks {
 		_, assigned := l.assignments[t.ID]
-		if len(l.Tasks) < most {
+		hasRoom := len(l.Tasks) < most && !l.isTooLarge()
+		if hasRoom {
 			l.last = t.ID
 		}
 		switch {
 		case !l.q.matches(t):
-		case len(l.Tasks) < most || assigned && !l.q.hasFilter():
-			l.Tasks = append(l.Tasks, t)
+		case hasRoom || assigned && !l.q.hasFilter() && !l.isTooLarge():
+			if l.Tasks = append(l.Tasks, t); l.q.MaxBytes > 0 {
+				l.bytes += len(t.Spec.Encode())
+			}
 		default:
 			l.More = true
 		}
@@ -207,13 +214,15 @@ func (l *lister) take(ctx context.Context, s *coordinator.Session, tasks []Task,
 	return nil
 }
 
+func (l *lister) isTooLarge() bool { return l.q.MaxBytes > 0 && l.bytes >= l.q.MaxBytes }
+
 // readNewest reads from the iterator until the page is full or the read budget is used up.
 func (l *lister) readNewest(ctx context.Context, s *coordinator.Session, left *taskIterator) error {
 	reach := l.q.Limit
 	if l.q.hasFilter() || l.q.NoControl {
 		reach = maxScan
 	}
-	for reach > 0 && len(l.Tasks) < l.q.Limit && !left.done() {
+	for reach > 0 && len(l.Tasks) < l.q.Limit && !l.isTooLarge() && !left.done() {
 		window := min(reach, 4*readsInFlight)
 		if !l.q.hasFilter() {
 			window = min(window, max(l.q.Limit-len(l.Tasks), readsInFlight))
@@ -245,7 +254,7 @@ func (l *lister) readAssigned(ctx context.Context, s *coordinator.Session, older
 		most, reach = 2*l.q.Limit, l.q.Limit
 	}
 	for window := range slices.Chunk(assignedOf(older, l.assignments, reach), 4*readsInFlight) {
-		if len(l.Tasks) >= most {
+		if len(l.Tasks) >= most || l.isTooLarge() {
 			break
 		}
 		tasks, err := readTasks(ctx, s, window, l.assignments)

@@ -121,6 +121,9 @@ func (o *Outlook) workerReasons(now time.Time) (unfit, full []Reason) {
 		queue := spec.QueueName()
 		return []Reason{{Obstacle: NotServed, Text: "no worker that meets the task's requirements serves queue " + queue, Queue: queue}}, nil
 	}
+	if workers = slices.DeleteFunc(workers, func(w Worker) bool { return !placement.ServesOwner(&w.Registration, spec.Owner) }); len(workers) == 0 {
+		return one(NotMet, "the workers of queue "+spec.QueueName()+" serve only other owners"), nil
+	}
 	if missing := o.missingText(workers); missing != "" {
 		return one(NotMet, missing), nil
 	}
@@ -196,7 +199,7 @@ func (o *Outlook) drainedCandidates() []Worker {
 func (o *Outlook) canRun(w Worker) bool {
 	spec := o.Task.Spec
 	r := placement.Requirements{
-		Queue: spec.QueueName(), Demand: o.demand(), Capabilities: spec.Requires, IsArray: spec.Array != nil,
+		Queue: spec.QueueName(), Owner: spec.Owner, Demand: o.demand(), Capabilities: spec.Requires, IsArray: spec.Array != nil,
 		HoldsLimit: slices.ContainsFunc(o.Limits, func(l task.LimitState) bool { return l.Starts == 0 }),
 	}
 	return r.MetBy(&w.Registration)
@@ -534,6 +537,8 @@ func (o *Outlook) WhyNot(w Worker) string {
 		return "it is drained"
 	case !w.Serves(spec.QueueName()):
 		return "it serves only these queues: " + strings.Join(w.Queues, ", ")
+	case !placement.ServesOwner(&w.Registration, spec.Owner):
+		return "it serves only these owners: " + strings.Join(w.Owners, ", ")
 	case missing != "":
 		return strings.NewReplacer("no worker has ", "it lacks ", "no worker offers ", "it does not offer ", "no worker runs ", "it does not run ").Replace(missing)
 	case !o.canRun(w):

@@ -20,6 +20,7 @@ type Registration struct {
 	Slots   int               `json:"slots,omitempty"`   // maximum number of concurrent tasks
 	Labels  map[string]string `json:"labels,omitempty"`  // matched against [Spec].On
 	Queues  []string          `json:"queues,omitempty"`  // queues that the worker serves; empty means all
+	Owners  []string          `json:"owners,omitempty"`  // owners whose tasks the worker may receive; empty means all
 	Host    string            `json:"host,omitempty"`    // the machine's host name
 	PID     int               `json:"pid,omitempty"`     // the worker's process ID
 	Version string            `json:"version,omitempty"` // the worker's mw version

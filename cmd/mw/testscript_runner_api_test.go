@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"crypto/rand"
+	"flag"
 	"fmt"
 	"net"
 	"os"
@@ -22,22 +23,41 @@ import (
 // MW_USER.
 const apiVariable = "TEST_OVER_API"
 
-// directScripts lists the prefixes of the scripts that do not run over the API.
-var directScripts = strings.Fields(
-	// These scripts administer servers, or test the direct connection to them.
-	"access backup chroot doctor ensemble lock no_server server status_servers tls zk " +
-		// These scripts connect to no queue, or use the API themselves.
-		"api help install pid1 startup_allocations usage")
+var allOverAPI = flag.Bool("api.all", false, "make TestLongScriptOverAPI also run the scripts in testdata/long")
 
-// TestLongScriptOverAPI runs the scripts of [TestScript] again, with client commands that use HTTP.
+// directScripts lists the prefixes of the scripts that do not run over the API, each with the reason.
+var directScripts = map[string]string{
+	"access": administers, "backup": administers, "certificate_expiry": administers, "doctor": administers, "ensemble": administers,
+	"restore": administers, "server": administers, "status_servers": administers, "tls": administers, "bench_ensemble": administers,
+	"chroot": connects, "lock": connects, "no_server": connects, "zk": connects,
+	"help": noQueue, "install": noQueue, "pid1": noQueue, "startup_allocations": noQueue, "usage": noQueue,
+	"api": usesAPI, "remote_worker": usesAPI, "secrets": usesAPI,
+}
+
+const (
+	administers = "it administers servers"
+	connects    = "it tests the direct connection to the servers"
+	noQueue     = "it connects to no queue"
+	usesAPI     = "it uses the API itself"
+)
+
+// TestLongScriptOverAPI runs the scripts of [TestScript] again, with client commands that use HTTP. With
+// -api.all, it also runs those of [TestLongScript].
 func TestLongScriptOverAPI(t *testing.T) {
 	p := scripts("")
-	all, err := filepath.Glob("testdata/script/*.txt")
-	if err != nil {
-		t.Fatal(err)
+	all, _ := filepath.Glob("testdata/script/*.txt") // The patterns are valid.
+	if *allOverAPI {
+		long, _ := filepath.Glob("testdata/long/*.txt")
+		all = append(all, long...)
 	}
 	p.Files = slices.DeleteFunc(all, func(file string) bool {
-		return slices.ContainsFunc(directScripts, func(prefix string) bool { return strings.HasPrefix(filepath.Base(file), prefix) })
+		for prefix, reason := range directScripts {
+			if strings.HasPrefix(filepath.Base(file), prefix) {
+				t.Logf("%s is excluded: %s", file, reason)
+				return true
+			}
+		}
+		return false
 	})
 	setUp, condition := p.Setup, p.Condition
 	p.Condition = func(name string) (bool, error) {

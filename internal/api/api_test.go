@@ -12,7 +12,7 @@ func TestListQueryCarriesEveryFilter(t *testing.T) {
 	var q submit.Query
 	for f, v := range reflect.ValueOf(&q).Elem().Fields() {
 		switch {
-		case !f.IsExported():
+		case !f.IsExported() || f.Name == "MaxBytes": // The server sets the size of a page.
 		case v.Kind() == reflect.String:
 			v.SetString(f.Name)
 		case v.Kind() == reflect.Bool:

@@ -61,6 +61,7 @@ var (
 	ErrNoRoute    = errors.New("no such route")
 	ErrNoFile     = errors.New("no such file")
 	ErrMethod     = errors.New("method not allowed")
+	ErrTooMany    = errors.New("limit reached")
 	ErrRange      = errors.New("range not satisfiable")
 	ErrOverloaded = errors.New("the master is overloaded; try again later") // The request had no effect.
 	ErrNotReady   = errors.New("the master is not ready; try again later")  // The request had no effect.
@@ -104,6 +105,7 @@ var sentinels = []struct {
 	{"no_token", http.StatusNotFound, auth.ErrNoToken},
 	{"no_worker", http.StatusNotFound, submit.ErrNoWorker},
 
+	{"too_many", http.StatusConflict, ErrTooMany},
 	{"key_used", http.StatusConflict, submit.ErrKeyUsed},
 	{"host_not_allowed", http.StatusConflict, webhook.ErrNotAllowed},
 	{"token_exists", http.StatusConflict, auth.ErrTokenExists},

@@ -46,6 +46,7 @@ type Token struct {
 	Name    string    `json:"name"`
 	Owner   string    `json:"owner,omitempty"` // The owner of the tasks that the token submits. It defaults to the name.
 	Role    Role      `json:"role"`
+	Scope   Scope     `json:"scope,omitzero"` // Restricts a worker token.
 	Created time.Time `json:"created,omitzero"`
 	Expires time.Time `json:"expires,omitzero"` // Absent if the token never expires.
 }
@@ -73,7 +74,7 @@ func (t Token) Validate() error {
 	if t.Expired(time.Now()) {
 		return errors.New("the expiry time is in the past")
 	}
-	return nil
+	return t.Scope.validate(t.Role)
 }
 
 // Expired reports whether the token has expired at the given time.

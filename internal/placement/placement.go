@@ -16,6 +16,7 @@ import (
 // Requirements are the conditions that a worker must meet to run a task, regardless of its load.
 type Requirements struct {
 	Queue        string      // the worker must serve this queue
+	Owner        string      // the worker must serve this owner
 	Demand       task.Demand // handler, labels and resources, excluding cluster-wide limits
 	Capabilities []string    // the Requires field of the task's spec
 	IsArray      bool        // the task is a job array
@@ -24,7 +25,7 @@ type Requirements struct {
 
 // MetBy reports whether the worker is eligible: it can run the task once it has free capacity.
 func (r *Requirements) MetBy(w *task.Registration) bool {
-	if !w.Serves(r.Queue) || !r.Demand.MetBy(w) || r.HoldsLimit && !w.HonoursLimits() {
+	if !w.Serves(r.Queue) || !ServesOwner(w, r.Owner) || !r.Demand.MetBy(w) || r.HoldsLimit && !w.HonoursLimits() {
 		return false
 	}
 	supported := w.Understands()
@@ -32,6 +33,11 @@ func (r *Requirements) MetBy(w *task.Registration) bool {
 		return false
 	}
 	return !slices.ContainsFunc(r.Capabilities, func(c string) bool { return !slices.Contains(supported, c) })
+}
+
+// ServesOwner reports whether the worker may receive the owner's tasks.
+func ServesOwner(w *task.Registration, owner string) bool {
+	return len(w.Owners) == 0 || slices.Contains(w.Owners, owner)
 }
 
 // Usage is the part of a worker's capacity that its tasks occupy.

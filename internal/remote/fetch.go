@@ -255,7 +255,10 @@ func (d *delivery) add(ctx context.Context, j *job, shared **sharedInputs) (left
 			d.closed = true
 			return true, nil
 		}
-		if err := d.loadInputs(ctx, j, shared, d.limit-len(d.jobs)-1); err != nil {
+		if err := d.loadInputs(ctx, j, shared, d.limit-len(d.jobs)-1); errors.Is(err, api.ErrOverloaded) && len(d.jobs) > 0 {
+			d.closed = true
+			return true, nil
+		} else if err != nil {
 			return false, err
 		}
 	}

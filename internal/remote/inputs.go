@@ -67,6 +67,9 @@ func (w *Worker) readSharedInputs(ctx context.Context, j *job, ahead int) (*shar
 	in := &sharedInputs{payload: j.spec.Payload, block: -1}
 	if refs := j.spec.Inputs; refs != nil && refs.Arguments != "" {
 		key := blobstore.InputKey(refs.Namespace, refs.Arguments)
+		if err := w.caller.Reserve(int(min(blob.Ref(refs.Arguments).Size(), blobstore.MaxValue))); err != nil {
+			return nil, err
+		}
 		data, err := w.blobs.Store(storePatience).ReadAll(ctx, key, blobstore.MaxValue)
 		var args blobstore.Arguments
 		if err == nil && json.Unmarshal(data, &args) != nil {
@@ -95,7 +98,7 @@ func (w *Worker) readSharedInputs(ctx context.Context, j *job, ahead int) (*shar
 				continue
 			}
 		}
-		exists, err := readResult(ctx, reader, a, &r, blobstore.MaxValue-size)
+		exists, err := w.readResult(ctx, reader, a, &r, blobstore.MaxValue-size)
 		if err != nil {
 			return nil, err
 		}
@@ -112,7 +115,7 @@ func (w *Worker) dependencyReader() dependency.Reader {
 
 // readResult fills r with at most about limit bytes. It returns false for a dependency that does not exist and
 // need not exist.
-func readResult(ctx context.Context, reader dependency.Reader, a task.After, r *api.DependencyResult, limit int) (exists bool, err error) {
+func (w *Worker) readResult(ctx context.Context, reader dependency.Reader, a task.After, r *api.DependencyResult, limit int) (exists bool, err error) {
 	id, last, err := reader.Resolve(ctx, a)
 	switch {
 	case err != nil || id == "":
@@ -120,7 +123,9 @@ func readResult(ctx context.Context, reader dependency.Reader, a task.After, r *
 	case last != nil && max(last.ResultBytes, len(last.Result)) > limit:
 		return false, errResultsTooLarge
 	case last != nil:
-		r.Result, err = reader.LoadResult(ctx, id, *last)
+		if err = w.caller.Reserve(max(last.ResultBytes, len(last.Result))); err == nil {
+			r.Result, err = reader.LoadResult(ctx, id, *last)
+		}
 		return true, err
 	}
 	results := make(map[int][]byte)
@@ -130,7 +135,7 @@ func readResult(ctx context.Context, reader dependency.Reader, a task.After, r *
 		} else if results[number] = result; limit < entryBytes*len(results) {
 			return errResultsTooLarge
 		}
-		return nil
+		return w.caller.Reserve(len(result))
 	})
 	for _, number := range slices.Sorted(maps.Keys(results)) {
 		r.Elements = append(r.Elements, api.JobElementResult{Index: number, Result: results[number]})

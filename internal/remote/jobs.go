@@ -15,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/internal/mask"
+	"github.com/mwqueue/mw/internal/placement"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -239,6 +240,10 @@ func (w *Worker) load(ctx context.Context, j *job) error {
 	}
 	if j.fault == nil && !slices.Contains(w.registration.Handlers, j.spec.Handler) {
 		j.fault = fmt.Errorf("this worker has no handler %q", j.spec.Handler)
+	}
+	// The master assigns no such task, but an assignment can be created by hand.
+	if j.fault == nil && (!w.registration.Serves(j.spec.QueueName()) || !placement.ServesOwner(&w.registration, j.spec.Owner)) && !w.caller.Scope.IsZero() {
+		j.fault = errors.New("the task is outside the scope of the worker's token")
 	}
 	if j.fault != nil || len(j.spec.Secrets) == 0 {
 		return nil

@@ -14,6 +14,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/auth"
 	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/keylimit"
 	"github.com/mwqueue/mw/internal/lease"
@@ -31,9 +32,11 @@ var capabilities = []string{"requires", "queue", "retry", "once", "expire", "hel
 	task.WordWorkflow, task.WordAfterRetries, blobstore.Capability, secret.Capability, webhook.Capability, lease.Remote}
 
 const (
-	maxSlots        = 10_000
-	maxRegistration = 64 << 10 // bytes
-	maxProgress     = 400      // reports per heartbeat; they must fit in one znode
+	maxSlots          = 10_000
+	maxRegistration   = 64 << 10 // bytes
+	maxInstances      = 10_000
+	maxTokenInstances = 1000
+	maxProgress       = 400 // reports per heartbeat; they must fit in one znode
 )
 
 // A Service serves remote workers. It is safe for concurrent use.
@@ -43,12 +46,14 @@ type Service struct {
 	servers  []string
 	sealKey  seal.KeyCache
 	retries  lookup.Finder
+
+	registering chan struct{} // capacity 1; a lock that keeps concurrent registrations within the limits
 }
 
 // NewService returns a service. With access files, the sessions need the master role. The servers are
 // the addresses of ZooKeeper.
 func NewService(sessions *coordinator.Client, blobs *blobstore.Client, servers []string) *Service {
-	return &Service{sessions: sessions, blobs: blobs, servers: servers}
+	return &Service{sessions: sessions, blobs: blobs, servers: servers, registering: make(chan struct{}, 1)}
 }
 
 func invalidf(format string, args ...any) error {
@@ -89,9 +94,61 @@ func newRegistration(in api.WorkerRequest) (task.Registration, error) {
 	return r, nil
 }
 
-// Register creates a worker instance that only the given token can act for.
-func (v *Service) Register(ctx context.Context, token string, in api.WorkerRequest) (out api.WorkerLease, err error) {
+// A Caller is the sender of one request.
+type Caller struct {
+	Token string // identifies the token
+	Scope auth.Scope
+
+	// Reserve claims memory for the request's response. If it fails, the worker must repeat the request.
+	Reserve func(bytes int) error
+}
+
+// admit returns an error unless the caller may act for a worker with this registration.
+func (c Caller) admit(r task.Registration) error {
+	if err := c.Scope.Covers(auth.Scope{Queues: r.Queues, Handlers: r.Handlers, Owners: r.Owners}); err != nil {
+		return fmt.Errorf("%w: %w", api.ErrForbidden, err)
+	}
+	return nil
+}
+
+// checkInstances returns an error if the token cannot register another worker.
+func checkInstances(ctx context.Context, s *coordinator.Session, token string) error {
+	names, _, err := s.Children(ctx, lease.Dir)
+	if err != nil || len(names) < maxTokenInstances {
+		return err
+	}
+	if len(names) >= maxInstances {
+		return fmt.Errorf("%w: the cluster has %d remote workers; use fewer workers with more slots", api.ErrTooMany, maxInstances)
+	}
+	own := 0
+	for batch := range slices.Chunk(names, 200) {
+		for i, name := range batch {
+			batch[i] = lease.Path(name)
+		}
+		for _, got := range s.GetEach(ctx, batch) {
+			if got.Err != nil && !errors.Is(got.Err, coordinator.ErrNoNode) {
+				return got.Err
+			}
+			if lease.Parse(got.Bytes).Token == token {
+				own++
+			}
+		}
+	}
+	if own >= maxTokenInstances {
+		return fmt.Errorf("%w: the token has %d remote workers; remove unused workers, or wait until their leases expire", api.ErrTooMany, own)
+	}
+	return nil
+}
+
+// Register creates a worker instance that only the caller's token can act for.
+func (v *Service) Register(ctx context.Context, c Caller, in api.WorkerRequest) (out api.WorkerLease, err error) {
+	if len(in.Queues) == 0 {
+		in.Queues = c.Scope.Queues
+	}
 	r, err := newRegistration(in)
+	if r.Owners = c.Scope.Owners; err == nil {
+		err = c.admit(r)
+	}
 	if err != nil {
 		return out, err
 	}
@@ -111,9 +168,18 @@ func (v *Service) Register(ctx context.Context, token string, in api.WorkerReque
 	if _, err := s.Create(ctx, lease.Dir, nil, coordinator.Persistent); err != nil && !errors.Is(err, coordinator.ErrNodeExists) {
 		return out, err
 	}
+	select {
+	case v.registering <- struct{}{}:
+		defer func() { <-v.registering }()
+	case <-ctx.Done():
+		return out, api.ErrOverloaded
+	}
+	if err := checkInstances(ctx, s, c.Token); err != nil {
+		return out, err
+	}
 	out = api.WorkerLease{Instance: task.NewInstance(in.Name), TTL: cmp.Or(time.Duration(in.TTL), lease.DefaultTTL).Seconds()}
 	_, err = s.Commit(ctx,
-		coordinator.CreateOp(lease.Path(out.Instance), lease.Record{Token: token, Seconds: out.TTL}.Encode(), coordinator.Persistent),
+		coordinator.CreateOp(lease.Path(out.Instance), lease.Record{Token: c.Token, Seconds: out.TTL}.Encode(), coordinator.Persistent),
 		coordinator.CreateOp(task.AssignmentsPath(out.Instance), nil, coordinator.Persistent),
 		coordinator.CreateOp(task.WorkerPath(out.Instance), r.Encode(), coordinator.Persistent))
 	return out, err
@@ -122,6 +188,7 @@ func (v *Service) Register(ctx context.Context, token string, in api.WorkerReque
 // A Worker is a registered instance, for the duration of one request.
 type Worker struct {
 	*Service
+	caller       Caller
 	s            *coordinator.Session
 	instance     string
 	lease        lease.Record
@@ -132,7 +199,7 @@ type Worker struct {
 }
 
 // Open checks that an instance is registered and belongs to the token.
-func (v *Service) Open(ctx context.Context, token, instance string) (*Worker, error) {
+func (v *Service) Open(ctx context.Context, c Caller, instance string) (*Worker, error) {
 	if name := task.InstanceName(instance); name == instance || task.CheckOwner(name) != nil {
 		return nil, invalidf("%.80q is not an instance name; use the instance from the registration's response", instance)
 	}
@@ -150,11 +217,11 @@ func (v *Service) Open(ctx context.Context, token, instance string) (*Worker, er
 	if err := cmp.Or(got[0].Err, got[1].Err, got[2].Err); err != nil {
 		return nil, expiredIfMissing(err)
 	}
-	w := &Worker{v, s, instance, lease.Parse(got[0].Bytes), got[0].Stat.Mtime, task.ParseRegistration(got[1].Bytes), got[2].Stat, false}
-	if w.lease.Token != token {
+	w := &Worker{v, c, s, instance, lease.Parse(got[0].Bytes), got[0].Stat.Mtime, task.ParseRegistration(got[1].Bytes), got[2].Stat, false}
+	if w.lease.Token != c.Token {
 		return nil, fmt.Errorf("%w: another token registered the worker %s", api.ErrForbidden, instance)
 	}
-	return w, nil
+	return w, c.admit(w.registration)
 }
 
 func expiredIfMissing(err error) error {

@@ -191,9 +191,15 @@ func (b *Board) Owners() []owners.State {
 		u.update()
 		byName[k.owner] = owners.State{Name: k.owner, Assigned: u.owner.assigned, Usage: byName[k.owner].Usage + u.average}
 	}
-	for _, c := range b.classes.all[plain:] {
+	waiting := make([]int, len(b.classes.all)) // the tasks that count against the limits on waiting tasks
+	for _, r := range b.units.all() {
+		if r.isBacklog() {
+			waiting[r.class]++
+		}
+	}
+	for id, c := range b.classes.all {
 		s := byName[c.ownerName]
-		s.Waiting += c.pending
+		s.Waiting += waiting[id]
 		byName[c.ownerName] = s
 	}
 	states := []owners.State{}

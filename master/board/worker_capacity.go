@@ -93,7 +93,7 @@ func (c *class) isEligible(w *task.Registration) bool {
 }
 
 func (c *class) requirements() placement.Requirements {
-	return placement.Requirements{Queue: c.queueName, Demand: c.demand, Capabilities: c.requires, IsArray: c.isArray, HoldsLimit: c.holdsLimit()}
+	return placement.Requirements{Queue: c.queueName, Owner: c.ownerName, Demand: c.demand, Capabilities: c.requires, IsArray: c.isArray, HoldsLimit: c.holdsLimit()}
 }
 
 // anyCanRun reports whether units of the class may start and some worker is eligible for them. If

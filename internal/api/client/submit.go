@@ -83,7 +83,7 @@ func (c *Client) submitUntilKnown(ctx, sending context.Context, key string, keyE
 			if fullLogged = true; pause.Wait(ctx) != nil {
 				return p.Created, context.Cause(ctx)
 			}
-		case answered:
+		case answered && (!maybeCreated || followsKeyLookup(p)):
 			return p.Created, err
 		case err != nil && maybeCreated:
 			return nil, &submit.UnknownError{Key: key, Err: fmt.Errorf("%w: %v", coordinator.ErrUnknownOutcome, err)}
@@ -91,6 +91,12 @@ func (c *Client) submitUntilKnown(ctx, sending context.Context, key string, keyE
 			return refs, err
 		}
 	}
+}
+
+// followsKeyLookup reports whether the server returns this problem only after it has looked up the request's
+// idempotency keys. Any other problem, such as a revoked token, reveals nothing about an earlier request.
+func followsKeyLookup(p *api.Problem) bool {
+	return errors.Is(p, submit.ErrKeyUsed) || errors.Is(p, submit.ErrFull) || errors.Is(p, submit.ErrNotUnderstood)
 }
 
 // ResolveSubmit implements [ops.Submitter].

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
@@ -62,6 +63,13 @@ func (c *Client) collectIDs(ctx context.Context, route api.Stream[api.ListQuery,
 func (c *Client) Lookup(ctx context.Context, ids []task.ID) (tasks []ops.Task, err error) {
 	for batch := range slices.Chunk(ids, api.MaxBatch) {
 		out, err := call(ctx, c, api.LookupTasks, idList(batch))
+		if half := len(batch) / 2; half > 0 && errors.Is(err, coordinator.ErrTooLarge) { // The tasks have large specs.
+			var rest []ops.Task
+			if out.Tasks, err = c.Lookup(ctx, batch[:half]); err == nil {
+				rest, err = c.Lookup(ctx, batch[half:])
+			}
+			out.Tasks = append(out.Tasks, rest...)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -152,6 +152,16 @@ func (f *fixture) run(token, body string) task.ID {
 	return id
 }
 
+// await polls until a condition holds.
+func (f *fixture) await(what string, holds func() bool) {
+	f.t.Helper()
+	for deadline := time.Now().Add(time.Minute); !holds(); <-time.After(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			f.t.Fatalf("timed out waiting for %s", what)
+		}
+	}
+}
+
 // A validator is a transport that checks requests and responses against the OpenAPI document.
 type validator struct {
 	t      testing.TB

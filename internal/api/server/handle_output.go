@@ -18,6 +18,11 @@ import (
 
 func (s *Server) routeOutput() {
 	handleDownload(s, api.GetResult, func(c *call, ctx context.Context, in api.TaskPath, w *liveWriter) error {
+		if r, err := c.queue.Result(ctx, ops.Ref{ID: in.ID}); err == nil { // ResultValue reports any error.
+			if err := c.reserveResponseTotal(int64(r.Last.ResultBytes)); err != nil {
+				return err
+			}
+		}
 		value, err := c.queue.ResultValue(ctx, in.ID)
 		if errors.Is(err, ops.ErrElementsGone) {
 			if _, arrayErr := c.queue.Array(ctx, in.ID); arrayErr == nil {

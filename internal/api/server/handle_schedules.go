@@ -2,10 +2,14 @@ package server
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/workflow"
@@ -65,6 +69,41 @@ func (c *call) checkScheduleOwner(ctx context.Context, name string) error {
 	return err
 }
 
+// maxSchedules is the number of schedules that one owner can create through the API.
+const maxSchedules = 1000
+
+// checkScheduleCount returns an error if the schedule is new and the caller has too many schedules.
+func (c *call) checkScheduleCount(ctx context.Context, name string) error {
+	s, err := c.sessions.Session(ctx)
+	if err != nil {
+		return err
+	}
+	names, _, err := s.Children(ctx, task.SchedulesPath)
+	if errors.Is(err, coordinator.ErrNoNode) || err == nil && (len(names) < maxSchedules || slices.Contains(names, name)) {
+		return nil
+	}
+	own := 0
+	for batch := range slices.Chunk(names, 100) {
+		for i, name := range batch {
+			batch[i] = task.SchedulesPath + "/" + name
+		}
+		for _, got := range s.GetEach(ctx, batch) {
+			if got.Err != nil && !errors.Is(got.Err, coordinator.ErrNoNode) {
+				return got.Err
+			}
+			var schedule task.Schedule
+			_ = json.Unmarshal(got.Bytes, &schedule) // A malformed schedule has no owner.
+			if spec, _ := task.ParseSpec([]byte(schedule.Spec)); spec.Owner == c.caller.Owner {
+				own++
+			}
+		}
+	}
+	if own >= maxSchedules {
+		return fmt.Errorf("%w: %s has %d schedules; remove a schedule first", api.ErrTooMany, c.caller.Owner, own)
+	}
+	return err
+}
+
 func (c *call) putSchedule(ctx context.Context, in api.Named[api.ScheduleRequest]) (out api.Replaced, err error) {
 	var spec task.Spec
 	switch request := in.Body; {
@@ -95,6 +134,11 @@ func (c *call) putSchedule(ctx context.Context, in api.Named[api.ScheduleRequest
 	}
 	if err := s.Validate(); err != nil {
 		return out, invalid(err)
+	}
+	c.puttingSchedule.Lock() // Concurrent requests must not exceed the limit together.
+	defer c.puttingSchedule.Unlock()
+	if err := c.checkScheduleCount(ctx, in.Name); err != nil {
+		return out, err
 	}
 	if out.Replaced, err = c.queue.PutSchedule(ctx, in.Name, s); out.Replaced != nil {
 		*out.Replaced = c.redactSchedule(*out.Replaced)

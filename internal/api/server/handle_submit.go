@@ -111,18 +111,20 @@ func (c *call) submitSpecs(ctx context.Context, key string, specs []task.Spec) (
 	if err := checkBatch(len(specs)); err != nil {
 		return api.Submitted{}, err
 	}
+	first := slices.IndexFunc(specs, func(s task.Spec) bool { return s.Key == "" })
 	for i := range specs {
 		if err := c.admitSpec(ctx, specs[i]); err != nil {
 			return api.Submitted{}, err
 		}
-		if specs[i].Key == "" && key != "" && len(specs) > 1 {
+		if i == first { // One task gets the key itself, so that a request of another shape cannot reuse the key.
+			specs[i].Key = key
+		} else if specs[i].Key == "" && key != "" {
 			specs[i].Key = key + "/" + strconv.Itoa(i)
 		}
 	}
 	if len(specs) > 1 {
 		return c.submitted(c.queue.SubmitMany(ctx, specs))
 	}
-	specs[0].Key = cmp.Or(specs[0].Key, key)
 	ref, err := c.queue.Submit(ctx, specs[0])
 	return c.submitted([]ops.Ref{ref}, err)
 }

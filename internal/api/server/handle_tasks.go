@@ -2,16 +2,14 @@ package server
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"slices"
-	"sync"
-	"time"
 
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
-	"golang.org/x/sync/errgroup"
 )
 
 func (s *Server) routeTasks() {
@@ -20,6 +18,12 @@ func (s *Server) routeTasks() {
 		if err != nil {
 			return ops.TaskList{}, invalid(err)
 		}
+		end, err := c.beginBulkRead(ctx)
+		if err != nil {
+			return ops.TaskList{}, err
+		}
+		defer end()
+		q.MaxBytes = maxListBytes
 		l, err := c.queue.List(ctx, q)
 		l.Tasks = c.redactTasks(l.Tasks)
 		return l, err
@@ -30,7 +34,7 @@ func (s *Server) routeTasks() {
 		if err := checkBatch(len(in.Body.IDs)); err != nil {
 			return api.Tasks{}, err
 		}
-		tasks, err := c.queue.Lookup(ctx, uniqueIDs(in.Body.IDs))
+		tasks, err := c.lookUp(ctx, uniqueIDs(in.Body.IDs))
 		return api.Tasks{Tasks: c.redactTasks(tasks)}, err
 	})
 	handle(s, api.GetTask, (*call).getTask)
@@ -59,6 +63,29 @@ func (s *Server) routeTasks() {
 		return api.Count{Count: n}, err
 	})
 	handleStream(s, api.WaitTasks, (*call).waitTasks)
+}
+
+// lookUp reads tasks in batches, until their specs exceed maxListBytes.
+func (c *call) lookUp(ctx context.Context, ids []task.ID) (all []ops.Task, err error) {
+	end, err := c.beginBulkRead(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	size := 0
+	for batch := range slices.Chunk(ids, ownerBatch) {
+		tasks, err := c.queue.Lookup(ctx, batch)
+		if err != nil {
+			return nil, err
+		}
+		for _, t := range tasks {
+			size += len(t.Spec.Encode())
+		}
+		if all = append(all, tasks...); size > maxListBytes {
+			return nil, fmt.Errorf("%w: the tasks have more than %d MiB; request fewer tasks", coordinator.ErrTooLarge, maxListBytes>>20)
+		}
+	}
+	return all, nil
 }
 
 // uniqueIDs returns the IDs in order, without repetitions. Otherwise a short request that repeats the
@@ -103,95 +130,4 @@ func streamIDs(search func(context.Context, submit.Query) ([]task.ID, error)) fu
 		}
 		return acknowledge(err)
 	}
-}
-
-func (c *call) getTask(ctx context.Context, in api.TaskQuery) (ops.Details, error) {
-	if in.Wait > api.MaxWait {
-		return ops.Details{}, invalidf("wait is %s, must be at most %s", in.Wait, api.MaxWait)
-	}
-	if in.Wait > 0 {
-		waiting, cancel := context.WithTimeout(ctx, in.Wait)
-		defer cancel()
-		if _, err := c.queue.Wait(waiting, in.Ref()); err != nil && waiting.Err() == nil {
-			return ops.Details{}, err
-		}
-	}
-	d, err := c.queue.Describe(ctx, in.ID, ops.Lookups{Retry: in.Retries, Pending: in.Pending})
-	return c.redactDetails(d), err
-}
-
-// waitTasks reports each task when it finishes. A temporary error ends the whole stream, so that
-// the client continues on another master.
-func (c *call) waitTasks(ctx context.Context, in api.Body[api.WaitRequest], send func(api.Waited) error) (api.Unfinished, error) {
-	refs := make([]ops.Ref, len(in.Body.IDs), len(in.Body.IDs)+len(in.Body.Refs))
-	for i, id := range in.Body.IDs {
-		refs[i].ID = id
-	}
-	for _, ref := range in.Body.Refs {
-		id, err := task.ParseID(string(ref.ID))
-		if ref.ID = id; err != nil {
-			return api.Unfinished{}, invalid(err)
-		}
-		refs = append(refs, ref)
-	}
-	if err := checkBatch(len(refs)); err != nil {
-		return api.Unfinished{}, err
-	}
-	if err := c.reserve(int64(len(refs)-1) * costPerWait); err != nil {
-		return api.Unfinished{}, err
-	}
-	g, ctx := errgroup.WithContext(ctx)
-	waiting, cancel := ctx, func() {}
-	if in.Body.Wait != nil {
-		waiting, cancel = context.WithTimeout(ctx, time.Duration(*in.Body.Wait))
-	}
-	defer cancel()
-	var mu sync.Mutex // protects end
-	end := api.Unfinished{Unfinished: []task.ID{}}
-	positions := make(map[ops.Ref][]int) // Repetitions of a task share one wait and one copy of its result.
-	for i, ref := range refs {
-		ref.Joined = false
-		positions[ref] = append(positions[ref], i)
-	}
-	for ref, at := range positions {
-		// report sends a frame for each of the task's positions from "first" on.
-		report := func(first int, w api.Waited) (err error) {
-			for _, i := range at {
-				if w.Index, w.ID = i, ref.ID; i >= first && err == nil {
-					err = send(w)
-				}
-			}
-			return err
-		}
-		g.Go(func() error {
-			// Read the result first, so that a wait of zero still reports finished tasks.
-			ref := c.queue.Attach(ref)
-			r, err := c.queue.Result(ctx, ref)
-			if errors.Is(err, submit.ErrNotEnded) {
-				if stamp := ref.CurrentStamp(); ref.Stamp == "" && stamp != "" {
-					_ = report(len(in.Body.IDs), api.Waited{Stamp: stamp}) // A failed write cancels ctx.
-				}
-				if r, err = c.queue.Wait(waiting, ref); err != nil && waiting.Err() != nil && ctx.Err() == nil {
-					mu.Lock()
-					defer mu.Unlock()
-					end.Unfinished = append(end.Unfinished, slices.Repeat([]task.ID{ref.ID}, len(at))...)
-					return nil
-				}
-			}
-			if errors.Is(err, submit.ErrNoTask) {
-				return report(0, api.Waited{Error: api.NewProblem(err)})
-			}
-			if err != nil {
-				return err
-			}
-			outcome, err := c.outcome(ctx, r)
-			if err != nil {
-				return err
-			}
-			return report(0, api.Waited{Outcome: &outcome})
-		})
-	}
-	err := g.Wait()
-	slices.SortFunc(end.Unfinished, task.CompareIDs)
-	return end, err
 }

@@ -8,7 +8,7 @@ import (
 )
 
 func (s *Server) routeTokens() {
-	handle(s, api.WhoAmI, func(c *call, _ context.Context, _ api.None) (auth.Token, error) { return c.caller, nil })
+	handle(s, api.WhoAmI, func(c *call, _ context.Context, _ api.None) (auth.Token, error) { return *c.caller, nil })
 	handle(s, api.ListTokens, func(c *call, ctx context.Context, _ api.None) (api.Tokens, error) {
 		tokens, err := c.tokens.Tokens(ctx)
 		return api.Tokens{Tokens: tokens}, err

@@ -124,7 +124,7 @@ func (c *call) checkOwner(ctx context.Context, ids ...task.ID) error {
 }
 
 // ownerBatch is the number of specs that ownTasks holds in memory.
-const ownerBatch = 500
+const ownerBatch = 200
 
 // ownTasks returns the tasks that the caller may read and change, in the given order. It passes each
 // other task to the refuse function.

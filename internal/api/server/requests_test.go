@@ -43,6 +43,8 @@ func TestSubmit(t *testing.T) {
 	batch := `[{"run":["echo",1.10]},{"run":"exit 3","retries":0,"timeout":"1d","mem":"1M","cpus":1}]`
 	f.expect(201, `task-0000000003`, "alice", post, batch, key, "batch")
 	f.expect(200, `task-0000000003`, "alice", post, batch, key, "batch")
+	f.expect(409, `"code":"key_used"`, "alice", post, `[{"handler":"echo","run":{"a":1}},{"run":"true"}]`, key, "k")
+	f.expect(409, `"code":"key_used"`, "alice", post, `{"run":"true"}`, key, "batch")
 	f.expect(200, `"exit_code":3`, "alice", "POST /v1/tasks/wait", `{"ids":[2,"3"]}`)
 	f.expect(200, "1.10\n", "alice", "GET /v1/tasks/2/output", "")
 
@@ -216,8 +218,6 @@ func FuzzRequest(f *testing.F) {
 }
 
 func awaitWorker(f *fixture) string {
-	for !strings.Contains(f.send("admin", "GET /v1/workers", "").text, `"w1"`) {
-		<-time.After(10 * time.Millisecond) // The test's timeout is the deadline.
-	}
+	f.await("the worker to register", func() bool { return strings.Contains(f.send("admin", "GET /v1/workers", "").text, `"w1"`) })
 	return "w1"
 }

@@ -30,10 +30,17 @@ type call struct {
 	*Server
 	w      http.ResponseWriter
 	r      *http.Request
-	caller auth.Token
+	grant  *auth.Grant
+	caller *auth.Token
 
 	status   int   // overrides the route's status of a successful response
 	reserved int64 // the request's share of the body budget
+
+	responseCost     int64 // the estimated memory of the response
+	responseReserved int64 // the request's share of the response budget
+
+	wait   *waitState    // set by a wait for one task
+	parked *parkedWriter // nil unless the request has been parked
 }
 
 // handle registers a route that responds with one JSON document.
@@ -54,7 +61,14 @@ func handle[In, Out any](s *Server, route api.Call[In, Out], serve func(*call, c
 			c.w.WriteHeader(http.StatusNoContent)
 			return nil
 		}
-		return writeJSON(c.w, cmp.Or(c.status, route.Status, http.StatusOK), api.MediaJSON, out)
+		line, err := encodeLine(out)
+		if err == nil && !route.Once && route.Status != http.StatusCreated { // An overload error must imply that nothing was done.
+			err = c.reserveResponseTotal(int64(cap(line)))
+		}
+		if err == nil {
+			writeLine(c.w, cmp.Or(c.status, route.Status, http.StatusOK), api.MediaJSON, line)
+		}
+		return err
 	})
 }
 
@@ -65,7 +79,14 @@ func handleStream[In, Item, End any](s *Server, route api.Stream[In, Item, End],
 	register(s, op, func(ctx context.Context, c *call, in In) error {
 		out := newLiveWriter(c.w, api.MediaStream, "\n")
 		defer out.close()
-		end, err := serve(c, ctx, in, func(item Item) error { return out.writeJSON(api.Frame[Item, End]{Item: &item}) })
+		if c.parked != nil {
+			out.begin()
+		}
+		end, err := serve(c, ctx, in, func(item Item) error { return c.sendFrame(out, api.Frame[Item, End]{Item: &item}) })
+		if _, parks := err.(*parkRequest); parks {
+			out.begin()
+			return err
+		}
 		last := api.Frame[Item, End]{End: &end}
 		if err != nil {
 			if !out.close() {
@@ -112,21 +133,41 @@ func register[In any](s *Server, op api.Operation, serve func(context.Context, *
 			w.Header().Set("Connection", "close")
 			err = api.ErrOverloaded
 		}
-		if err == nil {
-			defer s.requests.release(grant.Owner, 1)
-			defer func() { s.bodies.release(grant.Owner, c.reserved) }()
-			defer grant.OnRevoke(cancel)()
-			c.caller = grant.Token
-			ctx := caller.With(ctx, caller.Identity{Name: grant.Owner, Verified: true})
-			var in In
-			if err = c.admit(ctx, op.Route, &in); err == nil {
-				err = serve(ctx, c, in)
-			}
-		}
 		if err != nil {
+			writeProblem(w, c.problem(ctx, err))
+			return
+		}
+		c.grant, c.caller = grant, &grant.Token
+		isParked := false
+		defer func() {
+			if !isParked {
+				c.release()
+			}
+		}()
+		defer grant.OnRevoke(cancel)()
+		in, serving := new(In), c.withCaller(ctx)
+		if err = c.admit(serving, op.Route, in); err == nil {
+			err = serve(serving, c, *in)
+		}
+		if p, parks := err.(*parkRequest); parks {
+			if isParked = c.park(p, func(ctx context.Context) error { return serve(ctx, c, *in) }); !isParked {
+				panic(http.ErrAbortHandler) // The server is stopping, so the client must try another master.
+			}
+		} else if err != nil {
 			writeProblem(w, c.problem(ctx, err))
 		}
 	})
+}
+
+func (c *call) withCaller(ctx context.Context) context.Context {
+	return caller.With(ctx, caller.Identity{Name: c.caller.Owner, Verified: true})
+}
+
+// release returns the request's shares of the server's budgets.
+func (c *call) release() {
+	c.requests.release(c.caller.Owner, 1)
+	c.bodies.release(c.caller.Owner, c.reserved)
+	c.responses.release(c.caller.Owner, c.responseReserved)
 }
 
 func (s *Server) authenticate(ctx context.Context, r *http.Request) (*auth.Grant, error) {
@@ -185,9 +226,8 @@ func (c *call) problem(ctx context.Context, err error) *api.Problem {
 // remove one.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer s.recoverPanic(w, r)
-	w.Header().Set("Cache-Control", "no-store")
-	w.Header().Set("X-Content-Type-Options", "nosniff")
-	w.Header().Set("Content-Security-Policy", "default-src 'none'; sandbox") // A task's files must not run in a browser.
+	w = deadlineWriter{w, s.cfg.writeTimeout}
+	setCommonHeaders(w.Header())
 	defer s.active.Add(-1)
 	if s.active.Add(1) > int64(s.cfg.MaxRequests) {
 		w.Header().Set("Connection", "close")
@@ -201,13 +241,23 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+func setCommonHeaders(h http.Header) {
+	h.Set("Cache-Control", "no-store")
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Content-Security-Policy", "default-src 'none'; sandbox") // A task's files must not run in a browser.
+}
+
+func (s *Server) logPanic(path string, v any) {
+	s.cfg.Log.Error().Str("path", path).Str("err", fmt.Sprint(v)).Bytes("stack", debug.Stack()).Msg("API request panicked")
+}
+
 func (s *Server) recoverPanic(w http.ResponseWriter, r *http.Request) {
 	switch v := recover(); v {
 	case nil:
 	case http.ErrAbortHandler:
 		panic(v)
 	default:
-		s.cfg.Log.Error().Str("path", r.URL.Path).Str("err", fmt.Sprint(v)).Bytes("stack", debug.Stack()).Msg("API request panicked")
+		s.logPanic(r.URL.Path, v)
 		writeProblem(w, api.NewProblem(api.ErrInternal))
 		_ = http.NewResponseController(w).Flush()
 		panic(http.ErrAbortHandler) // A part of a successful response may have been sent already.
@@ -251,19 +301,15 @@ func writeProblem(w http.ResponseWriter, p *api.Problem) {
 	}
 	w.Header().Del("Content-Length")
 	w.Header().Del("Content-Disposition")
-	_ = writeJSON(w, p.Status, api.MediaProblem, p) // A Problem always encodes.
+	line, _ := encodeLine(p) // A Problem always encodes.
+	writeLine(w, p.Status, api.MediaProblem, line)
 }
 
-// writeJSON sends a complete response. It returns an error only if it has sent nothing.
-func writeJSON(w http.ResponseWriter, status int, media string, v any) error {
-	line, err := encodeLine(v)
-	if err != nil {
-		return err
-	}
+// writeLine sends a complete response.
+func writeLine(w http.ResponseWriter, status int, media string, line []byte) {
 	w.Header().Set("Content-Type", media)
 	w.WriteHeader(status)
 	_, _ = w.Write(line) // It fails only if the client is gone.
-	return nil
 }
 
 func encodeLine(v any) ([]byte, error) {

@@ -58,6 +58,11 @@ type Config struct {
 
 	Version string
 	Log     zerolog.Logger
+
+	// Only tests set these fields.
+	parkAbove    int64
+	maxWatched   int
+	writeTimeout time.Duration
 }
 
 // A Server serves the API.
@@ -73,29 +78,41 @@ type Server struct {
 	mux        *http.ServeMux
 	operations []api.Operation // the source of the OpenAPI document and of the test of the roles
 
-	bodies      *quota       // see bodyBudget
-	requests    *quota       // authenticated requests in progress
-	active      atomic.Int64 // requests in progress
+	bodies      *quota        // see bodyBudget
+	requests    *quota        // authenticated requests in progress
+	responses   *quota        // see responseBudget
+	bulkReads   chan struct{} // a semaphore; see maxBulkReads
+	starting    atomic.Int64  // connections and waits that are being set up
+	active      atomic.Int64  // requests in progress
 	connections atomic.Int64
+	fresh       sync.Map // the connections that have not sent a request yet
+	parking     parkingLot
+
+	puttingSchedule sync.Mutex
 }
 
 // New returns a server. It connects to ZooKeeper when the first request arrives.
 func New(cfg Config) (*Server, error) {
 	cfg.MaxRequests = cmp.Or(cfg.MaxRequests, 20_000)
+	cfg.maxWatched = cmp.Or(cfg.maxWatched, defaultMaxWatched)
+	cfg.parkAbove, cfg.writeTimeout = cmp.Or(cfg.parkAbove, defaultParkAbove), cmp.Or(cfg.writeTimeout, defaultWriteTimeout)
 	client, err := submit.Open(submit.Config{Coordinator: cfg.Coordinator, HTTP: cfg.WorkerHTTP, Log: cfg.Log})
 	if err != nil {
 		return nil, err
 	}
 	sessions := coordinator.NewClient(cfg.Coordinator)
 	s := &Server{
-		cfg:      cfg,
-		queue:    ops.Direct{Client: client, Coordinator: cfg.Coordinator},
-		sessions: sessions,
-		tokens:   auth.Store{Sessions: sessions, Log: cfg.Log},
-		verifier: auth.NewVerifier(sessions),
-		mux:      http.NewServeMux(),
-		bodies:   newQuota(bodyBudget+bodyBudget/3, bodyBudget),
-		requests: newQuota(int64(cfg.MaxRequests), int64(cfg.MaxRequests-cfg.MaxRequests/4)),
+		cfg:       cfg,
+		queue:     ops.Direct{Client: client, Coordinator: cfg.Coordinator},
+		sessions:  sessions,
+		tokens:    auth.Store{Sessions: sessions, Log: cfg.Log},
+		verifier:  auth.NewVerifier(sessions),
+		mux:       http.NewServeMux(),
+		bodies:    newQuota(bodyBudget+bodyBudget/3, bodyBudget),
+		responses: newQuota(responseBudget+responseBudget/3, responseBudget),
+		bulkReads: make(chan struct{}, maxBulkReads),
+		parking:   parkingLot{resuming: make(chan struct{}, maxResuming), writers: make(map[*parkedWriter]struct{})},
+		requests:  newQuota(int64(cfg.MaxRequests), int64(cfg.MaxRequests-cfg.MaxRequests/4)),
 	}
 	s.dashboard = dashboard.New(s.queue, sessions)
 	s.mux.HandleFunc("/", s.notFound)
@@ -137,10 +154,14 @@ func (s *Server) Run(ctx context.Context) error {
 	requests, interrupt := context.WithCancelCause(context.WithoutCancel(ctx))
 	var wg sync.WaitGroup
 	defer wg.Wait()
+	defer s.parking.open(requests)()
 	defer interrupt(nil)
+	protocols := new(http.Protocols)
+	protocols.SetHTTP1(true) // HTTP/2 connections cannot be parked.
 	var recheck sync.Once
 	hs := &http.Server{
 		Handler:           s,
+		Protocols:         protocols,
 		TLSConfig:         s.cfg.TLS,
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       2 * time.Minute,
@@ -148,7 +169,10 @@ func (s *Server) Run(ctx context.Context) error {
 		BaseContext:       func(net.Listener) context.Context { return requests },
 		ErrorLog:          stdlog.New(debugWriter{s.cfg.Log}, "", 0),
 		ConnState: func(conn net.Conn, state http.ConnState) {
-			recheck.Do(func() { wg.Go(func() { s.recheckTokens(requests) }) }) // An unused API needs no timer.
+			recheck.Do(func() { // An unused API needs no timers.
+				wg.Go(func() { s.recheckTokens(requests) })
+				wg.Go(func() { s.parking.sweepRegularly(requests) })
+			})
 			s.countConnection(conn, state)
 		},
 	}
@@ -165,10 +189,11 @@ func (s *Server) Run(ctx context.Context) error {
 		}
 	})
 	var err error
+	listener := pacedListener{s.cfg.Listener, &s.starting}
 	if s.cfg.TLS != nil {
-		err = hs.ServeTLS(s.cfg.Listener, "", "")
+		err = hs.ServeTLS(listener, "", "")
 	} else {
-		err = hs.Serve(s.cfg.Listener)
+		err = hs.Serve(listener)
 	}
 	if errors.Is(err, http.ErrServerClosed) {
 		return context.Cause(ctx)
@@ -179,8 +204,13 @@ func (s *Server) Run(ctx context.Context) error {
 // countConnection closes new connections beyond the limit. The limit is higher than that of
 // requests, so that an overloaded server can still respond with status 503.
 func (s *Server) countConnection(conn net.Conn, state http.ConnState) {
+	if _, wasFresh := s.fresh.LoadAndDelete(conn); wasFresh {
+		s.starting.Add(-1)
+	}
 	switch state {
 	case http.StateNew:
+		s.fresh.Store(conn, nil)
+		s.starting.Add(1)
 		if s.connections.Add(1) > int64(s.cfg.MaxRequests)+1000 {
 			conn.Close()
 		}

@@ -36,6 +36,7 @@ Examples:
    mw token create alice
    mw token create alice-ci --owner alice --expires 90d
    mw token create dashboard --role viewer
+   mw token create resizer --role worker --handler resize --for alice
    mw token revoke alice-ci`,
 		Flags: cmdline.GlobalFlags(),
 		Subcommands: []*cli.Command{
@@ -45,6 +46,9 @@ Examples:
 				Flags: append([]cli.Flag{
 					&cli.StringFlag{Name: "role", Value: string(auth.User), Usage: "grant the `ROLE` viewer, user, worker or admin"},
 					&cli.StringFlag{Name: "owner", Usage: "make `USER` the owner of the token's tasks", DefaultText: "the token's name"},
+					&cli.StringSliceFlag{Name: "queue", Usage: "restrict a worker token to the `QUEUE`; repeatable"},
+					&cli.StringSliceFlag{Name: "handler", Usage: "restrict a worker token to the handler `NAME`; repeatable"},
+					&cli.StringSliceFlag{Name: "for", Usage: "restrict a worker token to the tasks of `USER`; repeatable"},
 					&cli.DurationFlag{Name: "expires", Usage: "let the token expire after `D`", DefaultText: "never"},
 				}, cmdline.ServiceFlags()...),
 				Action: createToken,
@@ -111,6 +115,7 @@ func createToken(c *cli.Context) error {
 		return err
 	}
 	t := auth.Token{Name: name, Owner: c.String("owner"), Role: auth.Role(c.String("role"))}
+	t.Scope = auth.Scope{Queues: c.StringSlice("queue"), Handlers: c.StringSlice("handler"), Owners: c.StringSlice("for")}
 	if c.IsSet("expires") {
 		t.Expires = time.Now().Add(c.Duration("expires"))
 	}
@@ -121,6 +126,9 @@ func createToken(c *cli.Context) error {
 		secret, err := tokens.CreateToken(c.Context, t)
 		if errors.Is(err, auth.ErrTokenExists) {
 			return &cmdline.Failure{Err: err, Code: cmdline.ExitUsage, Hint: fmt.Sprintf("revoke it first, or choose another name and add --owner %s", cmp.Or(t.Owner, name))}
+		}
+		if err == nil && t.Role == auth.Worker && t.Scope.IsZero() {
+			console.Notef("this token can receive every owner's payloads and secrets; restrict a worker token with --for, --queue or --handler")
 		}
 		if err == nil {
 			_, err = fmt.Fprintln(c.App.Writer, secret)
@@ -157,9 +165,9 @@ func listTokens(c *cli.Context) error {
 		}
 		return cmdline.Listing[auth.Token]{
 			Rows:   all,
-			Header: []string{"NAME", "ROLE", "OWNER", "CREATED", "EXPIRES"},
+			Header: []string{"NAME", "ROLE", "OWNER", "CREATED", "EXPIRES", "SCOPE"},
 			Cells: func(t auth.Token) []string {
-				return []string{t.Name, string(t.Role), t.Owner, t.Created.Local().Format(time.DateOnly), expiryText(t)}
+				return []string{t.Name, string(t.Role), t.Owner, t.Created.Local().Format(time.DateOnly), expiryText(t), t.Scope.String()}
 			},
 			JSON: func(t auth.Token) any { return t },
 			ID:   func(t auth.Token) string { return t.Name },
