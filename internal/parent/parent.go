@@ -136,7 +136,7 @@ func (a *Attempt) Adopt(digests []string) (Adoption, error) {
 	return adoption, nil
 }
 
-// End reclaims the slot for good, and closes the connections of the attempt's commands.
+// End reclaims the slot permanently, and closes the connections of the attempt's commands.
 func (a *Attempt) End() {
 	a.mu.Lock()
 	defer a.mu.Unlock()

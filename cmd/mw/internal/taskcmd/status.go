@@ -15,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/webhook/outbox"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -101,7 +102,7 @@ func showStatus(c *cli.Context, client ops.Queue, selected selection, id task.ID
 	}
 	switch cmdline.Global(c, "output") {
 	case "json", "jsonl":
-		return json.NewEncoder(c.App.Writer).Encode(statusJSON{view.NewTaskJSON(t.Task, c.Bool("env")), t.Runs, t.Current, failures, mainReason(t), t.Hook, hookState(t), newStepsJSON(steps, c.Bool("env"))})
+		return json.NewEncoder(c.App.Writer).Encode(statusJSON{view.NewTaskJSON(t.Task, c.Bool("env")), t.Runs, t.Current, failures, mainReason(t), t.Hook, hookState(t), t.Delivery, newStepsJSON(steps, c.Bool("env"))})
 	case "id":
 		_, err := fmt.Fprintln(c.App.Writer, t.ID)
 		return err
@@ -344,6 +345,8 @@ type statusJSON struct {
 	Hook task.ID `json:"hook,omitempty"` // hook task submitted when this task finished
 
 	HookState string `json:"hook_state,omitempty"`
+
+	Delivery *outbox.Status `json:"webhook_delivery,omitempty"`
 
 	Steps []stepJSON `json:"steps,omitempty"` // a workflow's steps
 }
