@@ -96,13 +96,18 @@ func (c *Client) readSettings(ctx context.Context) (settings Settings, err error
 
 // Require is like [Client.Settings], but returns [ErrNoStore] if the cluster has no store.
 func (c *Client) Require(ctx context.Context) (Settings, error) {
+	return c.RequireWithin(ctx, time.Second)
+}
+
+// RequireWithin is like [Client.Require]. If the cluster has neither a store nor an active master, it
+// waits up to the given time for a master, because "mw dev" creates its store before the election.
+func (c *Client) RequireWithin(ctx context.Context, wait time.Duration) (Settings, error) {
 	settings, err := c.Settings(ctx)
 	if err != nil || settings.URL != "" {
 		return settings, err
 	}
 	err = c.withSession(ctx, func(s *coordinator.Session) error {
-		// The first master of "mw dev" creates the store before it is elected, so wait briefly.
-		starting, cancel := context.WithTimeout(ctx, time.Second)
+		starting, cancel := context.WithTimeout(ctx, wait)
 		defer cancel()
 		_ = s.AwaitExists(starting, task.MasterPath)
 		return s.Sync(ctx, "/")

@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/blobstore"
@@ -40,9 +41,12 @@ func newStoreInfo(s blobstore.Settings, err error) (StoreInfo, error) {
 	return StoreInfo{s.Location, s.ID, s.Budget, s.Usage}, err
 }
 
+// firstMasterWait is how long "mw dev" may take to elect a master on a busy machine.
+const firstMasterWait = 15 * time.Second
+
 // BlobStore returns the store's settings, and its usage at the latest garbage collection.
 func (d Direct) BlobStore(ctx context.Context) (StoreInfo, error) {
-	s, err := d.Blobs().Require(ctx)
+	s, err := d.Blobs().RequireWithin(ctx, firstMasterWait)
 	if errors.Is(err, blobstore.ErrNoStore) {
 		err = nil
 	}
