@@ -26,6 +26,7 @@ require (
 )
 
 require (
+	github.com/creack/pty v1.1.24
 	github.com/minio/minio-go/v7 v7.4.1
 	github.com/netresearch/go-cron v0.19.0
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3

@@ -111,7 +111,7 @@ func (s Script) translate(j *jobBuilder, overrides []string) (*Job, error) {
 		}
 	}
 	j.pbs, j.lsf = pbsUse().Match(s.Text), lsfUse().Match(s.Text)
-	if err := j.finish(s); err != nil {
+	if err := j.finish(); err != nil {
 		return nil, err
 	}
 	return &j.Job, nil
@@ -176,15 +176,10 @@ func (j *jobBuilder) clearFlags(names ...string) {
 }
 
 // finish adds the flags that depend on several options.
-func (j *jobBuilder) finish(s Script) error {
+func (j *jobBuilder) finish() error {
 	j.Flags = slices.Concat(j.Flags, j.generic, j.licenses)
 	j.countTasks()
-	if j.nodes > 1 {
-		return atLine(j.processLine, fmt.Errorf("--nodes: %d machines requested, but a task runs on one: use --nodes=1 if one is enough, or --array if the script's parts are independent", j.nodes))
-	}
-	if s.usesSrun() && j.Tasks > 1 {
-		return atLine(j.processLine, fmt.Errorf("srun would start %d tasks, but mw runs a script as one process on one machine: use mpirun -n %[1]d, or srun -n 1 for each", j.Tasks))
-	}
+	j.setFlagAt(j.processLine, "nodes", strconv.Itoa(j.nodes))
 	j.addResources()
 	if err := j.addConstraint(); err != nil {
 		return atLine(j.placementLine, err)

@@ -16,7 +16,7 @@ import (
 // command-line flags may override the directives. For an array, the elements parameter is the
 // number of elements that run.
 func (j *Job) Variables(s task.Spec, elements int, caller Caller) map[string]string {
-	cpus, nodes := max(int(s.Needs[task.CPUs]), 1), max(j.nodes, 1)
+	cpus, nodes := max(int(s.Needs[task.CPUs]), 1), max(s.Nodes, 1)
 	v := map[string]string{
 		"SLURM_JOB_NAME":      s.Name,
 		"SLURM_JOB_PARTITION": s.QueueName(),
@@ -121,7 +121,7 @@ func (j *Job) addOptionVariables(v map[string]string) {
 }
 
 func (j *Job) addForeignVariables(v map[string]string, s task.Spec, caller Caller) {
-	nodes, cpus := max(j.nodes, 1), max(int(s.Needs[task.CPUs]), 1)
+	nodes, cpus := max(s.Nodes, 1), max(int(s.Needs[task.CPUs]), 1)
 	if j.pbs {
 		maps.Copy(v, map[string]string{
 			"PBS_O_WORKDIR": caller.Dir, "PBS_O_HOST": caller.Host, "PBS_O_LOGNAME": caller.User, "PBS_ENVIRONMENT": "PBS_BATCH",
@@ -144,19 +144,20 @@ if [ "$MW_INDEX" ]; then
   export SLURM_ARRAY_JOB_ID=$n SLURM_ARRAY_TASK_ID=$MW_INDEX
   n=$(printf %s%09d $n $MW_INDEX)
 fi
-h=$(uname -n); h=${h%%.*}
-export SLURM_JOB_ID=$n SLURM_JOBID=$n SLURMD_NODENAME=$h SLURM_JOB_NODELIST=$h SLURM_NODELIST=$h
+h=${MW_NODES%%,*}
+[ "$MW_JOB" ] || { h=$(uname -n); h=${h%%.*}; export MW_NODES=$h SLURM_JOB_NODELIST=$h SLURM_NODELIST=$h; }
+export SLURM_JOB_ID=$n SLURM_JOBID=$n SLURMD_NODENAME=$h
 export SLURM_TOPOLOGY_ADDR=$h SLURM_TASK_PID=$$ SLURM_JOB_UID=$(id -u) SLURM_JOB_GID=$(id -g) ENVIRONMENT=BATCH
 [ $MW_ATTEMPT = 1 ] || export SLURM_RESTART_COUNT=$((MW_ATTEMPT-1))
 [ -z "$SLURM_GPUS_ON_NODE" ] || export SLURM_JOB_GPUS=${CUDA_VISIBLE_DEVICES:-$ROCR_VISIBLE_DEVICES}
-[ -z "$MW_CPUS" ] || export SLURM_JOB_CPUS_PER_NODE=$MW_CPUS${SLURM_JOB_CPUS_PER_NODE#$SLURM_CPUS_ON_NODE} SLURM_CPUS_ON_NODE=$MW_CPUS
+[ -z "$MW_CPUS" ] || [ "$MW_JOB" ] || export SLURM_JOB_CPUS_PER_NODE=$MW_CPUS${SLURM_JOB_CPUS_PER_NODE#$SLURM_CPUS_ON_NODE} SLURM_CPUS_ON_NODE=$MW_CPUS
 [ -w "$TMPDIR" ] || export TMPDIR=/tmp
 `
 
 // hostFile is shell code that lists each node once per task in the file $hosts. The file is deleted
 // immediately and stays open, so that nothing has to be cleaned up.
 const hostFile = `hosts=$(mktemp) || exit
-for h in $(echo "$SLURM_JOB_NODELIST" | tr , ' '); do i=0; while [ $((i += 1)) -le %d ]; do echo $h; done; done > "$hosts"
+for h in $(echo "$MW_NODES" | tr , ' '); do i=0; while [ $((i += 1)) -le %d ]; do echo $h; done; done > "$hosts"
 exec 4< "$hosts"; rm "$hosts"; hosts=/proc/$$/fd/4
 `
 

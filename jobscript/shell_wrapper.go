@@ -40,9 +40,6 @@ func (s Script) Argv(job *Job, args ...string) []string {
 		if shell == "bash" && moduleCall().Match(s.Text) && !moduleTest().Match(s.Text) {
 			lines += moduleFallback
 		}
-		if srunCall().Match(s.Text) {
-			shell, lines = "bash", lines+srunShim
-		}
 		if job.isSbatch && job.has("array") && strings.Contains(strings.Join(args, ""), "{") {
 			lines, args = lines+literalArguments(args), nil
 		}
@@ -117,41 +114,8 @@ const moduleFallback = `if ! type module >/dev/null 2>&1; then
 fi
 `
 
-// srunCall matches a line that calls srun. singleTaskFlag matches srun's option to run one process.
-var (
-	srunCall       = lazyregexp.New(`(?m)^[^#\n]*\bsrun\b.*$`)
-	singleTaskFlag = lazyregexp.New(`\s(-n|--ntasks=?)\s*1\b`)
-)
-
-// usesSrun reports whether the script calls srun without limiting it to one process.
-func (s Script) usesSrun() bool {
-	for _, call := range srunCall().FindAll(s.Text, -1) {
-		if !singleTaskFlag().Match(call) {
-			return true
-		}
-	}
-	return false
-}
-
-// srunShim is a bash function that emulates srun by running one process. It fails for options that
-// need more of Slurm. Its text becomes part of the task's spec, so changing the text changes the
-// spec's digest, which is compared when an idempotency key is reused.
-const srunShim = `srun() {
-  while :; do
-    case $1 in
-    -n1|-N1|--ntasks=1|--nodes=1) shift;;
-    -n|-N|--ntasks|--nodes) [ "$2" = 1 ] || break; shift 2;;
-    -[cptJGAmT]|--cpus-per-task|--mem|--gpus|--gres|--mpi|--time) shift 2;;
-    -[noeiDwr]*|--ntasks*|--nodes*|--output*|--error*|--input*|--chdir*|--multi-prog) break;;
-    -*) shift;;
-    *) "$@"; return;;
-    esac
-  done
-  echo "srun: here it runs one process, and knows no $1 $2" >&2
-  return 1
-}
-export -f srun
-`
+// srunCall matches a line that calls srun.
+var srunCall = lazyregexp.New(`(?m)^[^#\n]*\bsrun\b.*$`)
 
 // redirect returns shell code that applies the job's --input, --output and --error. As with sbatch,
 // the paths are on the worker's machine, relative to the job's working directory. Missing directories

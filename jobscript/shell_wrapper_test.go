@@ -88,15 +88,3 @@ func TestScriptOutputIsRedirected(t *testing.T) {
 		t.Errorf("printed %q", got)
 	}
 }
-
-func TestSrunRunsOneProcess(t *testing.T) {
-	got, _ := runScript(t, task.Spec{}, "#!/bin/sh\n#SBATCH -t 1\nsrun --mpi=none -c 2 echo 'a  b'; srun -n 1 sh -c 'exit 3'; echo $?; srun --ntasks=1 -N 2 date; echo $?\n")
-	if want := "a  b\n3\nsrun: here it runs one process, and knows no -N 2\n1\n"; got != want {
-		t.Errorf("printed %q, want %q", got, want)
-	}
-	for call, more := range map[string]bool{"srun ./a": true, "x=1 srun -n 4 ./a": true, "srun -n 1 ./a": false, "srun --ntasks=1 ./a": false, "# srun ./a": false} {
-		if got := (Script{Text: []byte("#!/bin/sh\n" + call + "\n")}).usesSrun(); got != more {
-			t.Errorf("%s: usesSrun = %v", call, got)
-		}
-	}
-}

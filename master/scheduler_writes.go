@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/deaths"
+	"github.com/mwqueue/mw/internal/gang"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -258,6 +260,9 @@ func (w writer) add(b *batch, i int, m board.Move, now time.Time) {
 	case board.Assign:
 		b.add(i, other, coordinator.CheckOp(task.Path(id), coordinator.AnyVersion))
 		b.add(i, createAssignment, w.assignOp(m))
+		for _, worker := range m.Workers {
+			b.add(i, other, createOp(unitPath(worker, m.Unit)+gang.Suffix, gang.Share{Attempt: m.Attempt, First: m.To}.Encode()))
+		}
 	case board.Reassign:
 		b.add(i, other, takeOps(m, now)...)
 		b.add(i, createAssignment, w.assignOp(m))
@@ -330,7 +335,7 @@ func (b *batch) completeRequest(i int, m board.Move) {
 }
 
 func (w writer) assignOp(m board.Move) coordinator.Op {
-	a := task.Assignment{Attempt: m.Attempt, Term: w.term.Number(), Lost: m.Lost, Waited: m.Waited, Safeguards: m.Safeguards, Spec: m.Spec}
+	a := task.Assignment{Attempt: m.Attempt, Term: w.term.Number(), Lost: m.Lost, Waited: m.Waited, Safeguards: m.Safeguards, Nodes: strings.Join(m.Workers, " "), Spec: m.Spec}
 	if m.Outcome != "" { // m.Attempt is the attempt that has ended, so assign the next attempt
 		a.Attempt++
 	}
@@ -356,6 +361,9 @@ func unassignOp(m board.Move) coordinator.Op {
 
 // fromPath returns the path of the assignment that the move deletes.
 func fromPath(m board.Move) string {
+	if m.IsShare {
+		return unitPath(m.From, m.Unit) + gang.Suffix
+	}
 	if m.Renamed {
 		return unitPath(m.From, m.Unit) + task.CancelSuffix
 	}

@@ -163,7 +163,7 @@ func (o *Outlook) readUntilFit(ctx context.Context, s *coordinator.Session, budg
 			return budget, err
 		}
 		budget -= len(unread)
-		if o.WhyNot(w) == "" && !o.isQueueFull() && !o.Task.isSuspect() {
+		if o.WhyNot(w) == "" && !o.isQueueFull() && !o.Task.isSuspect() && o.Task.Spec.Nodes <= 1 {
 			break
 		}
 	}

@@ -139,6 +139,9 @@ func (o *Outlook) workerReasons(now time.Time) (unfit, full []Reason) {
 	if len(workers) == 0 {
 		return sick, nil
 	}
+	if spec.Nodes > 1 {
+		return o.multiNodeReasons(workers, sick)
+	}
 	if o.Task.isSuspect() {
 		if text := o.isolationText(workers); text != "" {
 			return nil, one(RunsAlone, text)
@@ -330,7 +333,7 @@ func (t Task) activityText() string {
 
 // isSuspect reports whether so many workers died while running the task that it must run in
 // isolation.
-func (t Task) isSuspect() bool { return placement.IsSuspect(t.Last.Deaths) }
+func (t Task) isSuspect() bool { return placement.IsSuspect(t.Last.Deaths) && t.Spec.Nodes <= 1 }
 
 // isolatedTask returns the task that runs in isolation on the worker because it is suspected of
 // crashing workers. It returns "" if there is no such task.

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/gang"
 	"github.com/mwqueue/mw/internal/lease"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/submit/output"
@@ -115,6 +116,7 @@ func readWorker(ctx context.Context, s *coordinator.Session, instance string) (W
 			continue
 		}
 		id, _ := task.CutCancel(name)
+		id, _ = gang.CutShare(id)
 		w.Assigned = append(w.Assigned, task.ID(id))
 	}
 	slices.SortFunc(w.Assigned, task.CompareIDs)
@@ -198,6 +200,9 @@ func readUnits(ctx context.Context, s *coordinator.Session) (map[task.ID]assignm
 			mu.Lock()
 			defer mu.Unlock()
 			for _, name := range names {
+				if _, isShare := gang.CutShare(name); isShare {
+					continue
+				}
 				id, cancelling := task.CutCancel(name)
 				assignments[task.ID(id)] = assignment{instance: instance, cancelling: cancelling}
 			}

@@ -38,6 +38,9 @@ type Assignment struct {
 
 	Safeguards
 
+	// Nodes lists the other worker instances of a multi-node task, separated by spaces.
+	Nodes string `json:"nodes,omitempty"`
+
 	// Spec is a copy of the task's spec, which saves the worker a read. It may be empty; see
 	// [InlineSpec].
 	Spec Inline `json:"spec,omitempty"`
@@ -48,7 +51,7 @@ type Assignment struct {
 const SuspectLost = 2
 
 // Suspect reports whether the task must run in isolation, on an otherwise idle worker.
-func (a Assignment) Suspect() bool { return a.Lost >= SuspectLost }
+func (a Assignment) Suspect() bool { return a.Lost >= SuspectLost && a.Nodes == "" }
 
 // Marked reports whether the worker must write the Started field before it starts the command.
 func (a Assignment) Marked() bool { return a.Lost > 0 }
@@ -91,6 +94,8 @@ func (a *Assignment) scan(name, value []byte) bool {
 		return scanBool(value, &a.Probe)
 	case "declined":
 		return scanNumber(value, &a.Declined)
+	case "nodes":
+		return scanString(value, &a.Nodes)
 	case "spec":
 		if value[0] == '{' {
 			a.Spec = Inline(value)
@@ -114,6 +119,7 @@ func (a Assignment) Encode() []byte {
 	o.flag("brake", a.Brake)
 	o.flag("probe", a.Probe)
 	o.number("declined", int64(a.Declined))
+	o.text("nodes", a.Nodes)
 	switch {
 	case a.Spec == "":
 	case scanFields([]byte(a.Spec), nil): // a compact JSON object can be embedded unchanged

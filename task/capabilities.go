@@ -8,6 +8,7 @@ import (
 	"github.com/mwqueue/mw/internal/backlog"
 	"github.com/mwqueue/mw/internal/bulk"
 	"github.com/mwqueue/mw/internal/cronsyntax"
+	"github.com/mwqueue/mw/internal/gang"
 	"github.com/mwqueue/mw/internal/keylimit"
 	"github.com/mwqueue/mw/internal/lease"
 	"github.com/mwqueue/mw/internal/owners"
@@ -22,7 +23,7 @@ import (
 func Words() []string {
 	return []string{"requires", wordStdin, wordQueue, wordAfter, wordRetry, wordOnce, wordExpire, wordHeld, wordNeeds, wordAt, wordHooks, wordHeldWith, WordDrain, WordSchedule, WordArray, bulk.Capability, backlog.Capability,
 		wordEncryptedEnv, wordConstraint, signals.Capability,
-		wordImage, wordGPUShares, wordInputs, wordShell, secret.Capability, WordAfterRetries, cronsyntax.Capability, owners.Capability, lease.Capability, WordWorkflow, wordMaxMemory,
+		wordImage, wordGPUShares, gang.Capability, wordInputs, wordShell, secret.Capability, WordAfterRetries, cronsyntax.Capability, owners.Capability, lease.Capability, WordWorkflow, wordMaxMemory,
 		ControlEdit, wordDebounce, keylimit.Capability, webhook.Capability, wordPacing}
 }
 
@@ -76,6 +77,7 @@ func (s Spec) WithRequires() Spec {
 		{keylimit.Capability, keylimit.Find(s.Needs) != ""},
 		{wordOnce, s.AtMostOnce},
 		{wordShell, s.needsOtherShell()},
+		{gang.Capability, s.Nodes > 0},
 		{wordImage, s.usesImage()},
 		{wordGPUShares, s.Needs[MilliGPUs] > 0},
 		{wordExpire, s.Expire > 0},

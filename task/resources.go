@@ -123,7 +123,7 @@ type Demand struct {
 // [Spec.Requires], which the worker must also satisfy.
 func (s Spec) Demand() Demand {
 	d := Demand{Handler: s.Handler, Image: imageFormat(s.Image), On: s.On, Needs: s.Needs, Constraint: s.Constraint, Exclusive: s.Exclusive}
-	if d.Exclusive && len(d.Needs) == 0 { // A task without resources could be prefetched to a busy worker.
+	if (d.Exclusive || s.Nodes > 1) && len(d.Needs) == 0 { // A task without resources could be prefetched to a busy worker.
 		d.Needs = Amounts{CPUs: 1}
 	}
 	return d

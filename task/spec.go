@@ -102,6 +102,15 @@ type Spec struct {
 	// "(a100|h100)&!node=w3". A worker must satisfy both On and Constraint.
 	Constraint string `json:"constraint,omitempty"`
 
+	// Nodes is the number of workers that the task occupies together, each with Needs. The command
+	// runs on the first worker. If Nodes is at least 1, the command can start processes on all of them
+	// with srun.
+	Nodes int `json:"nodes,omitempty"`
+
+	// AttachKey makes the task interactive: the command starts when the holder of this public key
+	// connects, and uses that connection instead of the task's stdin and output.
+	AttachKey string `json:"attach_key,omitempty"`
+
 	// Exclusive makes the task run on an otherwise idle worker.
 	Exclusive bool `json:"exclusive,omitempty"`
 
@@ -302,7 +311,7 @@ func (s Spec) Encode() []byte {
 // Name, Owner and Seal.
 func (s *Spec) isSimple() bool {
 	return s.Workflow == nil && s.StepOf == "" && s.Step == "" && s.ScheduledAt.IsZero() &&
-		s.EncryptedEnv == "" && s.Constraint == "" && !s.Exclusive && s.Signal == nil &&
+		s.EncryptedEnv == "" && s.Constraint == "" && !s.Exclusive && s.Signal == nil && s.Nodes == 0 && s.AttachKey == "" &&
 		s.Edited == nil && s.Debounce == nil && s.Labels == nil && s.Webhook == "" && s.Parent == "" && s.Depth == 0 &&
 		s.Inputs == nil && s.Interpreter == "" && s.Image == "" && s.PathPrefix == "" && s.Secrets == nil &&
 		!s.Unique && s.KeyFor == 0 && s.Env == nil && s.Dir == "" && s.Stdin == nil && s.Timeout == 0 && s.Priority == 0 &&
@@ -355,7 +364,7 @@ func (s Spec) Validate() error {
 			return fmt.Errorf("task: spec: %w", err)
 		}
 	}
-	if err := cmp.Or(s.validateOwner(), s.validateLabels(), s.validateWebhook(), s.validateInputs(), s.validateInterpreter(), s.validateImage(), s.validateGPUShare(), s.validateEnv(), s.validateSecrets(), s.validateSignal(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray(), s.validateWorkflow(), s.validateMaxMemory(), s.validateDebounce()); err != nil {
+	if err := cmp.Or(s.validateOwner(), s.validateLabels(), s.validateWebhook(), s.validateInputs(), s.validateInterpreter(), s.validateImage(), s.validateNodes(), s.validateGPUShare(), s.validateEnv(), s.validateSecrets(), s.validateSignal(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray(), s.validateWorkflow(), s.validateMaxMemory(), s.validateDebounce()); err != nil {
 		return err
 	}
 	return s.validateText()

@@ -39,6 +39,10 @@ func (i *instance) handleListing(c coordinator.Children) {
 // tasks and array units, the IDs among them that are cancelled, and the number of invalid names.
 func parseAssignmentNames(names []string) (ids, cancelled []task.ID, foreign int) {
 	for _, name := range names {
+		if isShareName(name) {
+			ids = append(ids, task.ID(name))
+			continue
+		}
 		if _, someElements, isUnit := array.ParseUnit(name); isUnit {
 			if !someElements { // cancelledElements handles the markers of cancelled element ranges
 				ids = append(ids, task.ID(name))

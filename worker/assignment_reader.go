@@ -10,6 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/attempts"
+	"github.com/mwqueue/mw/internal/gang"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/turns"
@@ -136,7 +137,7 @@ func (r reader) onAssignment(g *pendingRead, got coordinator.Got) error {
 	id := g.assignment.task
 	elements, _, isUnit := array.ParseUnit(string(id))
 	switch {
-	case errors.Is(got.Err, coordinator.ErrNoNode) && isUnit:
+	case errors.Is(got.Err, coordinator.ErrNoNode) && (isUnit || isShareName(string(id))):
 		return nil
 	case errors.Is(got.Err, coordinator.ErrNoNode):
 		g.next(coordinator.ReadData(task.CancelPath(r.instance, id)), reader.onCancelMarker)
@@ -150,6 +151,9 @@ func (r reader) onAssignment(g *pendingRead, got coordinator.Got) error {
 	if isUnit {
 		a.task = elements.Task.TaskID()
 		a.unit = &unit{assigned: turns.Assigned{Unit: elements, Instance: r.instance, Tree: r.tree, Record: array.ParseAssignment(got.Bytes), Fence: a.fence}}
+	}
+	if of, isShare := gang.CutShare(string(id)); isShare {
+		a.task, a.isShare, a.first = task.ID(of), true, gang.ParseShare(got.Bytes).First
 	}
 	g.attempt, g.created = a, got.Stat.Ctime
 	if a.assigned.Spec != "" {

@@ -21,6 +21,7 @@
 //	  run_array_range.go        a range of array elements, with one attempt each
 //	  go_handler.go             a Go function
 //	  handler_program.go        an external program that acts as a handler
+//	  multi_node.go             a command on several workers; job_steps.go equips it for srun
 //	  run_command.go            a command, which the guard process supervises
 //	disk_health.go              keeps a full or unwritable disk from failing commands
 //	outcome_report_batching.go  builds and batches the reports of finished attempts

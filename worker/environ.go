@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/mwqueue/mw/internal/step"
 	"github.com/mwqueue/mw/worker/account"
 	"golang.org/x/sys/unix"
 )
@@ -72,6 +73,7 @@ func environ(base []string, a *attempt, dir string, deadline time.Time) []string
 		{"MW_WORKFLOW_ID=", string(a.spec.StepOf)},
 		{"MW_ENDED_OUTPUT=", a.endedOutput},
 		{"MW_HANDLER=", a.spec.Handler},
+		{step.JobVariable + "=", a.jobFile},
 		{"MW_NAME=", a.spec.Name},
 		{"MW_REPORT=", a.progressSocket},
 		{"MW_USER=", a.spec.Owner},

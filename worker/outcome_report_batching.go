@@ -64,7 +64,7 @@ type report struct {
 // newReport builds the report for a finished attempt. [task.Spec.Conclude] decides whether the
 // attempt finishes the task.
 func newReport(e *attemptEnd) *report {
-	r := &report{instance: e.attempt.instance, task: e.attempt.task, fence: e.attempt.fence, assignment: e.assignment, spec: &e.attempt.spec}
+	r := &report{instance: e.attempt.instance, task: e.attempt.assignmentName(), fence: e.attempt.fence, assignment: e.assignment, spec: &e.attempt.spec}
 	switch {
 	case e.attempt.exceedsLimit():
 		r.status = task.StatusDead

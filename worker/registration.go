@@ -268,7 +268,7 @@ func handBackAll(ctx context.Context, s registrationClient, instance string, kee
 			_, err = s.Commit(ctx, turns.HandBack(instance, u)...)
 		}
 		// A plain task, or a unit whose array was deleted, needs only its assignment deleted.
-		if _, isTask := id.Seq(); isTask || errors.Is(err, coordinator.ErrNoNode) {
+		if _, isTask := id.Seq(); isTask || isShareName(string(id)) || errors.Is(err, coordinator.ErrNoNode) {
 			err = s.Delete(ctx, task.AssignmentPath(instance, id), coordinator.AnyVersion)
 		}
 		if err != nil && !errors.Is(err, coordinator.ErrNoNode) {

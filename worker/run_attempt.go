@@ -11,6 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/parent"
+	"github.com/mwqueue/mw/internal/step"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/gpu"
 	"github.com/mwqueue/mw/worker/output"
@@ -80,6 +81,12 @@ type attempt struct {
 
 	unstartable bool // the command could not start here, but might on another worker; set by Worker.run
 
+	// These fields are set if the spec has nodes; see job_steps.go and multi_node.go.
+	job     step.Job
+	jobFile string
+	isShare bool   // this worker is a further node of the task
+	first   string // for a share, the instance that runs the command
+
 	// These fields are set for array elements; see run_array_range.go.
 	unit    *unit // nil if the task is not an array
 	element int   // position of the element in the array
@@ -134,6 +141,17 @@ func (i *instance) start(live context.Context, a *assignment) {
 	attempt.moved, attempt.session, attempt.tasks = new(atomic.Bool), i.s, i.s
 	if attempt.unit != nil {
 		i.startUnit(ctx, cancel, a)
+		return
+	}
+	if attempt.isShare {
+		go func() {
+			e := &attemptEnd{assignment: a, attempt: attempt}
+			if e.fault = w.runShare(ctx, attempt); e.fault == nil {
+				e.notStarted = errShareEnded // a share has no record
+			}
+			cancel(nil)
+			w.ended.add(e)
+		}()
 		return
 	}
 	w.stats.observeStart(attempt)
@@ -209,6 +227,8 @@ func (w *Worker) run(ctx context.Context, a *attempt) (task.Attempt, error) {
 		r, err = w.withResults(ctx, b, func() (task.Attempt, error) { return w.runHandler(ctx, b, deadline) })
 	case a.spec.Handler != "":
 		r, err = w.withResults(ctx, b, func() (task.Attempt, error) { return w.runProgram(live, ctx, b, deadline) })
+	case a.spec.Nodes > 1:
+		r, err = w.withResults(ctx, b, func() (task.Attempt, error) { return w.runOnNodes(live, ctx, b, deadline) })
 	default:
 		r, err = w.withResults(ctx, b, func() (task.Attempt, error) { return w.runCommand(live, ctx, b, deadline) })
 	}

@@ -57,9 +57,19 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 		defer socket.Free()
 		a.progressSocket = socket.Path
 	}
+	if a.spec.Nodes > 0 {
+		var remove func()
+		if a, remove, err = w.prepareJob(a, dir); err != nil {
+			return startFailure(err)
+		}
+		defer remove()
+	}
 	req, err := w.guardRequest(a, dir, deadline)
 	if err != nil {
 		return startFailureIn(a.runAs(), dir, scratch != nil, err)
+	}
+	if a.isShare { // The task's output is that of its first worker.
+		req.Stdout, req.Stderr = os.DevNull, os.DevNull
 	}
 	if len(w.cfg.Guard) == 0 {
 		return startFailure(errNoGuard)
@@ -118,6 +128,9 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 	if outOfMemory {
 		recordOutOfMemory(&r, a.spec.Needs[task.Memory])
 		requestMemory(&r, a.spec)
+	}
+	if a.isShare {
+		return r, nil
 	}
 	w.dir.outputs.Added(outputError(end), r.StdoutBytes, r.StderrBytes)
 	if r.Outcome == task.OutcomeFailed && !outOfMemory {

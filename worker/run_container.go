@@ -57,17 +57,21 @@ func (w *Worker) prepareContainer(a *attempt, req *guard.Request) (*container.Co
 		return nil, cannotStartHere(container.ExitNotStarted, fmt.Errorf("worker %s has no container runtime for the image %s", a.instance, s.Image))
 	}
 	_, amd := a.gpus.Environ()["ROCR_VISIBLE_DEVICES"]
+	var jobMounts []container.Mount
+	if a.jobFile != "" {
+		jobMounts = []container.Mount{{Path: filepath.Dir(a.jobFile)}, {Path: a.job.Bin, ReadOnly: true}, {Path: w.cfg.Guard[0], ReadOnly: true}}
+	}
 	c, err := w.containers.Prepare(container.Options{
 		Image: s.Image, CPUs: s.Needs[task.CPUs], Memory: s.Needs[task.Memory], GPUs: a.gpus.IDs, AMD: amd,
 		As: req.As, Env: dedupEnv(slices.Clone(a.user.env)),
 		Job: container.Job{
-			Spec: task.Spec{Shell: s.Shell, Argv: s.Argv, Interpreter: s.Interpreter, Schedule: s.Schedule, Env: s.Env},
+			Spec: task.Spec{Shell: s.Shell, Argv: s.Argv, Interpreter: s.Interpreter, Schedule: s.Schedule, Env: s.Env, PathPrefix: a.job.Bin},
 			Env:  containerEnviron(req.Env, a), Dir: req.Dir, Stdin: req.Stdin,
 		},
-		Mounts: []container.Mount{
+		Mounts: append(jobMounts, []container.Mount{
 			{Path: req.Dir}, {Path: filepath.Dir(a.result)}, {Path: a.afterDir}, {Path: a.stepsDir()}, {Path: a.progressSocket},
 			{Path: a.endedOutput, ReadOnly: true}, {Path: req.Stdin, ReadOnly: true},
-		},
+		}...),
 	})
 	if err != nil {
 		return nil, cannotStartHere(container.ExitNotStarted, err)

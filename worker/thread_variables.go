@@ -21,8 +21,12 @@ func appendThreadVariables(env []string, s *task.Spec) []string {
 	if _, own := s.Env[openMPThreads]; own || s.Needs[task.CPUs] < 1 {
 		return env
 	}
+	threads := s.Needs[task.CPUs]
+	if ranks, _ := strconv.Atoi(s.Env["SLURM_NTASKS"]); s.Nodes > 0 && ranks > s.Nodes { // Several ranks share a node's CPUs.
+		threads = max(1, threads/int64((ranks+s.Nodes-1)/s.Nodes))
+	}
 	for _, name := range threadVariables {
-		env = append(env, name+"="+strconv.FormatInt(s.Needs[task.CPUs], 10))
+		env = append(env, name+"="+strconv.FormatInt(threads, 10))
 	}
 	return env
 }

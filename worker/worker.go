@@ -20,6 +20,7 @@ import (
 	"github.com/mwqueue/mw/internal/container"
 	"github.com/mwqueue/mw/internal/retries/lookup"
 	"github.com/mwqueue/mw/internal/seal"
+	"github.com/mwqueue/mw/internal/step"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/worker/cgroup"
 	"github.com/mwqueue/mw/worker/gpu"
@@ -45,7 +46,10 @@ type Worker struct {
 	// direct is the port for direct connections. Masters use it to detect the worker's death, and
 	// clients with read access to ZooKeeper use it to fetch output. It is set by runSessions, and
 	// is nil if the port could not be opened.
-	direct *direct.Listener
+	direct   *direct.Listener
+	directIP string // the address on which that port and the agents of jobs listen
+
+	linking sync.Mutex // held by linkJobCommands
 
 	// ended carries finished attempts from their goroutines to the event loop of the current
 	// instance.
@@ -250,6 +254,7 @@ func (w *Worker) listen(s *coordinator.Session) *direct.Listener {
 func (w *Worker) serveDirect(ctx context.Context) (stop func()) {
 	ctx, end := context.WithCancel(context.WithoutCancel(ctx))
 	listener := w.direct.HTTP()
+	w.directIP, _, _ = net.SplitHostPort(listener.Addr().String())
 	var wg sync.WaitGroup
 	routes := w.routes()
 	routes[machine.Path] = output.JSON(w.describe)
@@ -323,10 +328,14 @@ func (w *Worker) describe() any {
 }
 
 // RunGuard runs the guard process. The program in [Config.Guard] must call it. See [guard.Run].
-// The same program is the first process of each container, and deletes the containers after a crash.
+// The same program is the first process of each container, deletes the containers after a crash, and is
+// the agent of multi-node and interactive tasks.
 func RunGuard(in io.Reader, out io.Writer) int {
 	if container.IsInit() {
 		return container.RunInit(startInContainer)
+	}
+	if step.IsAgent() {
+		return step.RunAgent()
 	}
 	if container.IsJanitor() {
 		return container.RunJanitor(in)

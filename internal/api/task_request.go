@@ -53,6 +53,7 @@ type TaskRequest struct {
 	AfterFailed List `json:"after-failed,omitempty" doc:"Start after these tasks have failed."`
 	AfterEach   List `json:"after-each,omitempty" doc:"Start each element of an array after the element with the same number in this array has succeeded."`
 
+	Nodes  int             `json:"nodes,omitempty" doc:"The number of workers, each of which provides the requested resources."`
 	CPUs   Text            `json:"cpus,omitempty" doc:"The number of worker slots."`
 	Mem    Text            `json:"mem,omitempty" doc:"Memory, such as 8G."`
 	MaxMem Text            `json:"max-mem,omitempty" doc:"After an out-of-memory kill, double mem for the next retry, up to this size."`
@@ -90,7 +91,7 @@ type TaskRequest struct {
 // Spec converts the request to a task, without its dependencies.
 func (r TaskRequest) Spec() (spec task.Spec, elements submit.Elements, err error) {
 	spec = task.Spec{
-		Name: r.Name, Env: texts(r.Env), Secrets: texts(r.Secret), Dir: r.Dir, Image: r.Image, Stdin: r.Stdin, Priority: r.Priority, Held: r.Hold, On: texts(r.On),
+		Name: r.Name, Env: texts(r.Env), Secrets: texts(r.Secret), Dir: r.Dir, Image: r.Image, Nodes: r.Nodes, Stdin: r.Stdin, Priority: r.Priority, Held: r.Hold, On: texts(r.On),
 		At: r.At, Delay: task.Duration(r.In), Timeout: task.Duration(r.Timeout), Expire: task.Duration(r.Expire), Grace: task.Duration(r.Grace),
 		Retries: r.Retries, RetryOn: splitCommas(r.RetryOn), FailOn: splitCommas(r.FailOn), AtMostOnce: r.AtMostOnce,
 		OnFailure: r.hook(r.OnFailure), OnSuccess: r.hook(r.OnSuccess), Labels: texts(r.Label), Webhook: r.Webhook,

@@ -19,6 +19,7 @@ type Group struct {
 	Queue   string        `json:"queue"`
 	Needs   task.Amounts  `json:"needs,omitempty"` // excluding cluster-wide limits
 	Timeout task.Duration `json:"timeout,omitzero"`
+	Nodes   int           `json:"nodes,omitempty"` // set if each task needs several workers
 	Count   int           `json:"count"`
 }
 
@@ -33,6 +34,14 @@ func WorkersNeeded(groups []Group, spare []task.Registration, template task.Regi
 	slices.SortStableFunc(groups, func(g, h Group) int { // largest first
 		return cmp.Or(cmp.Compare(h.Slots(), g.Slots()), cmp.Compare(len(h.Needs), len(g.Needs)), cmp.Compare(h.Needs[task.Memory], g.Needs[task.Memory]))
 	})
+	workers := slices.Clone(spare)
+	for i := range groups {
+		if g := &groups[i]; g.Nodes > 1 {
+			for ; g.Count > 0 && g.placeOnNodes(&workers, template, now, len(spare)+most); g.Count-- {
+			}
+			g.Count = 0
+		}
+	}
 	fill := func(w *task.Registration) (placed bool) {
 		free, left := w.Slots, w.Offers
 		for i := range groups {
@@ -44,12 +53,38 @@ func WorkersNeeded(groups []Group, spare []task.Registration, template task.Regi
 		}
 		return placed
 	}
-	for i := range spare {
-		fill(&spare[i])
+	for i := range workers {
+		fill(&workers[i])
 	}
-	n := 0
+	n := len(workers) - len(spare)
 	for n < most && fill(&template) {
 		n++
 	}
 	return n
+}
+
+// placeOnNodes deducts one multi-node task from the workers, and adds workers like the template as
+// necessary. It changes nothing and returns false if there would be more than the given number of workers.
+func (g *Group) placeOnNodes(workers *[]task.Registration, template task.Registration, now time.Time, most int) bool {
+	var chosen []int
+	for i := 0; i < most && len(chosen) < g.Nodes; i++ {
+		w := &template
+		if i < len(*workers) {
+			w = &(*workers)[i]
+		}
+		if HasTime(w, time.Duration(g.Timeout), now) && Fits(task.Demand{Needs: g.Needs}, w.Slots, w.Offers) {
+			chosen = append(chosen, i)
+		}
+	}
+	if len(chosen) < g.Nodes {
+		return false
+	}
+	for _, i := range chosen {
+		if i == len(*workers) {
+			*workers = append(*workers, template)
+		}
+		w := &(*workers)[i]
+		w.Slots, w.Offers = w.Slots-g.Slots(), w.Offers.Less(g.Needs)
+	}
+	return true
 }

@@ -19,7 +19,7 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{".", "submit worker coordinator access task/... internal/workflow internal/retries/... internal/parent/...", "the library is built on the client and the worker"},
 	{"master/...", "master/... internal/placement " + sharedByRoles, "roles import neither each other nor the server"},
 	{"submit/...", "submit/... internal/audit internal/placement " + sharedByRoles, "roles import neither each other nor the server"},
-	{"worker/...", "worker/... internal/container " + sharedByRoles, "roles import neither each other nor the server"},
+	{"worker/...", "worker/... internal/container internal/step " + sharedByRoles, "roles import neither each other nor the server"},
 	{"worker/guard", "boottime worker/account", "the task supervisor needs only the clock and Unix accounts"},
 	{"coordinator/...", "coordinator/... task httpguard zkserver/wire", "the coordinator shares only the wire format with the server"},
 	{"internal/ops/...", "internal/ops/... internal/inputs internal/audit internal/placement submit/... jobscript taskfile values " + sharedByRoles, "operations are built on the client"},

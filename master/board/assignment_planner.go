@@ -102,6 +102,14 @@ func (p *planner) assignWaiting() {
 			continue
 		}
 		avoid := b.recovery.workersToAvoid(u, "")
+		if c.isMultiNode() {
+			if p.assignNodes(c.class, u, avoid) {
+				s.candidates, s.usage = b.ready.advance(s.candidates), s.queue.usage(b.clock.elapsed())
+			} else {
+				s.candidates = s.candidates[1:]
+			}
+			continue
+		}
 		i := p.chooseWorker(c.class, avoid != nil, avoid)
 		if i >= 0 && s.needsFreeSlot && p.capacities[i].free == 0 {
 			p.stopPrefetchOn(c.class)
@@ -187,7 +195,7 @@ func (p *planner) bind(m *Move, i, deaths int) {
 	if c.reg.Marks {
 		m.Lost = deaths
 	}
-	if placement.IsSuspect(deaths) {
+	if placement.IsSuspect(deaths) && !of.isMultiNode() {
 		c.free, c.prefetch, c.hasSuspect = 0, 0, true
 		b.quarantine.beginIsolation(c.owner, m.Unit, b.clock.now)
 	}

@@ -41,6 +41,7 @@
 //	delay_expiry_timers.go      timers        delays, retries and expiry
 //	worker_loss.go              lossRecovery  units of dead workers
 //	poison_task_quarantine.go   quarantine    isolation of suspects
+//	multi_node.go               nodeShare     further workers of multi-node tasks
 //	sick_workers.go             workerHealth  workers that decline or fail their units
 //	cancel_hold_requests.go     directives    pending control requests, and holds
 //	bulk_requests.go            bulkRequests  control requests for sets of tasks

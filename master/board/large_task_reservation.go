@@ -49,6 +49,10 @@ func (r *reservation) update(clock *clock, ready *readySet, workers []capacity, 
 			return
 		}
 	}
+	if r.class.isMultiNode() && !hasEnoughNodes(workers, r.class) {
+		r.class.infeasible, *r = r.class.blocked, reservation{}
+		return
+	}
 	c := r.closestFit(workers, emptying)
 	if c == nil { // all eligible workers are unavailable
 		return
@@ -58,7 +62,9 @@ func (r *reservation) update(clock *clock, ready *readySet, workers []capacity, 
 	}
 	r.timeout = max(r.timeout, reserveAfter)
 	if clock.waitUntil(r.since.Add(r.timeout)) {
-		c.reserved = r.class
+		if c.reserved = r.class; r.class.isMultiNode() {
+			r.reserveFurtherNodes(workers, emptying)
+		}
 		return
 	}
 	*r = reservation{timeout: min(2*r.timeout, maxReserveTimeout), pausedUntil: clock.now.Add(clock.now.Sub(r.since))}
@@ -126,13 +132,14 @@ func (r *reservation) blocker(of *class, ready *readySet, workers *workerTable) 
 	if r.class == nil || of == r.class || !ready.isStarving(r.class) {
 		return Unit{}, ""
 	}
-	w := workers.byName[r.worker]
-	if w == nil || w.lastCapacity == nil || w.lastCapacity.reserved != r.class {
-		return Unit{}, ""
+	for _, w := range workers.sorted() {
+		if w.lastCapacity == nil || w.lastCapacity.reserved != r.class {
+			continue
+		}
+		c := *w.lastCapacity
+		if c.reserved = nil; c.canRun(of) && c.hasRoom(of) {
+			return r.class.waiting.first(), w.name
+		}
 	}
-	c := *w.lastCapacity
-	if c.reserved = nil; !c.canRun(of) || !c.hasRoom(of) {
-		return Unit{}, ""
-	}
-	return r.class.waiting.first(), w.name
+	return Unit{}, ""
 }

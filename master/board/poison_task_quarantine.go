@@ -170,7 +170,7 @@ func (w *worker) endIsolation(u Unit, now time.Time) {
 // its slot is not isolated, because its children may need the worker.
 func (t *workerTable) hasSuspect(w *worker) bool {
 	u, r := t.onlyUnit(w)
-	return r != nil && w.reg.Lent == 0 && (r.isSuspect() || w.mayBeSuspect(u, r))
+	return r != nil && w.reg.Lent == 0 && (r.isSuspect() && !t.classes.of(r).isMultiNode() || w.mayBeSuspect(u, r))
 }
 
 // onlyUnit returns the worker's unit if it has exactly one. Otherwise the record is nil.

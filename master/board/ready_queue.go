@@ -131,7 +131,7 @@ func (s *readySet) unread() *readyQueue { return &s.classes.all[unread].waiting 
 // queueOf returns the ready queue in which the unit belongs while it is waiting.
 func (s *readySet) queueOf(r *record) *readyQueue {
 	c := s.classes.of(r)
-	if r.isSuspect() && r.class != unread {
+	if r.isSuspect() && r.class != unread && !c.isMultiNode() {
 		return &c.suspects
 	}
 	return &c.waiting

@@ -138,6 +138,7 @@ func (b *Board) reset() {
 	b.quarantine, b.reservation, b.specs, b.events.parksLogged = quarantine{}, reservation{}, specCache{}, 0
 	for _, w := range b.workers.sorted() {
 		w.reset()
+		b.workers.resetShares(w)
 		for u, a := range w.assigned {
 			if a.stage == creating || a.listing != w.listing {
 				b.removeAssignment(w, u)

@@ -36,7 +36,7 @@ type Move struct {
 	Letters array.Letters // for Assign of a range, the state codes of its elements; see [array.Owed]
 	Failed  int           // for Assign of a range; see [array.Owed]
 	Saving  *Saving       // for SaveElements, the data to write
-	Workers []string      // for EndElements, the workers that are ordered to end the elements in Unit
+	Workers []string      // for EndElements, the workers that must end the elements in Unit; for Assign, the further nodes
 	Counts  []byte        // for EndArray; see [task.Attempt].Elements
 	Record  *task.Attempt // for EndManaged, the attempt to write
 	Edit    *task.Edit    // for Edit, the new values; the caller derives Spec and Version from them
@@ -62,6 +62,7 @@ type Move struct {
 	// All of these moves except CancelRunning complete the request.
 	Directive Unit
 	HoldSaid  bool        // for Hold and Release, whether the unit's hold znode exists
+	IsShare   bool        // for Unassign, the znode to delete is a worker's share in a multi-node task
 	Renamed   bool        // the assignment to delete was renamed by a CancelRunning move
 	Status    task.Status // the task's final status; set for EndArray and EndManaged, and for Retire if it is known
 	Ended     time.Time   // when the task reached its final status, on ZooKeeper's clock
@@ -138,6 +139,8 @@ func (k Kind) FollowsDeath() bool {
 // Cost estimates the number of ZooKeeper operations in the move.
 func (m Move) Cost() int {
 	switch m.Kind {
+	case Assign:
+		return 2 + len(m.Workers)
 	case SaveElements:
 		return 3 + len(m.Saving.Parts) + len(m.Saving.Blocks)
 	case EndElements:
@@ -203,6 +206,9 @@ func (b *Board) MoveEnded(m Move, result Result) {
 	if m.KeyStart != nil {
 		b.keys.moveEnded(m.KeyStart, result)
 	}
+	if m.IsShare || m.Kind == Assign && len(m.Workers) > 0 {
+		b.sharesMoved(&m, result)
+	}
 	if m.Kind == Retire && m.Bulk {
 		b.removalEnded(m.Directive, m, result)
 	}
@@ -217,6 +223,7 @@ func (b *Board) MoveEnded(m Move, result Result) {
 			w.hasList = false
 			b.workers.removeIfGone(w)
 		}
+	case m.IsShare:
 	case m.Kind == Deregister: // the next listing of /workers reflects the result
 	case m.Kind == TrimHistory:
 		b.retention.inFlight--

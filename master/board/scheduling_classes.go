@@ -26,6 +26,7 @@ type classKey struct {
 	needs      string // see [task.Demand.Key]
 	excluded   string // the workers that have declined the units; see exclusionKey
 
+	nodes   int           // the number of workers; 0 for one
 	timeout time.Duration // see [placement.RoundTimeout]
 }
 
@@ -33,6 +34,9 @@ func classKeyOf(s task.Spec) classKey {
 	k := classKey{priority: int8(s.Urgency()), isArray: s.Array != nil, isHook: s.HookOf != "", queueName: s.QueueName(), ownerName: ownerOf(&s), needs: s.Demand().Key()}
 	k.isWorkflow, k.isManaged = s.Workflow != nil, s.Workflow != nil || s.AwaitsItems()
 	k.depth = int8(min(max(0, s.Depth), task.MaxDepth))
+	if s.Nodes > 1 && s.Array == nil {
+		k.nodes = s.Nodes
+	}
 	k.timeout = placement.RoundTimeout(s.Timeout)
 	switch len(s.Requires) {
 	case 0:
@@ -146,7 +150,7 @@ func (t *classTable) intern(s task.Spec, declinedBy ...string) (id classID, ok b
 	default:
 		return unread, false
 	}
-	t.hasNeeds = t.hasNeeds || len(s.Needs) > 0 || s.Exclusive
+	t.hasNeeds = t.hasNeeds || len(s.Needs) > 0 || s.Exclusive || s.Nodes > 1
 	t.hasExclusions = t.hasExclusions || k.excluded != ""
 	t.ids[k] = id
 	*t.all[id] = class{classKey: k, clock: t.queues.clock, queue: t.queues.get(k.queueName), fullDemand: s.Demand(), requires: s.Requires, unsupported: s.Unknown(t.supported)}
@@ -171,8 +175,8 @@ func (t *classTable) moveAssigned(fromID, toID classID, n int, now time.Duration
 	to.assigned += n
 	if n > 0 && from != to {
 		t.usageVersion++
-		from.usage.addExisting(-n, from.fullDemand.Slots())
-		to.usage.addExisting(n, to.fullDemand.Slots())
+		from.usage.addExisting(-n, from.totalSlots())
+		to.usage.addExisting(n, to.totalSlots())
 	}
 	if from.queue != to.queue {
 		from.queue.addExisting(-n, now)

@@ -43,7 +43,7 @@ func (b *Board) Startable(w *task.Registration) (s placement.Startable) {
 		for _, k := range c.claims {
 			byLimit[k.limit] += int64(n) * k.n
 		}
-		s.Groups = append(s.Groups, placement.Group{Queue: c.queueName, Needs: c.demand.Needs, Timeout: task.Duration(c.timeout), Count: n})
+		s.Groups = append(s.Groups, placement.Group{Queue: c.queueName, Needs: c.demand.Needs, Timeout: task.Duration(c.timeout), Nodes: c.nodes, Count: n})
 	}
 	return s
 }
@@ -77,11 +77,11 @@ func (b *Board) SlotsWanted() map[string]int {
 	slots := make(map[string]int)
 	for _, c := range b.classes.all[plain:] {
 		if c.assigned > 0 {
-			slots[c.queueName] += c.assigned * c.demand.Slots()
+			slots[c.queueName] += c.assigned * c.totalSlots()
 		}
 	}
 	for _, g := range b.Startable(nil).Groups {
-		slots[g.Queue] += g.Count * g.Slots()
+		slots[g.Queue] += g.Count * g.Slots() * max(g.Nodes, 1)
 	}
 	return slots
 }

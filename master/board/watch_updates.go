@@ -151,7 +151,7 @@ func (b *Board) workerLeft(w *worker) {
 		return
 	}
 	w.alive = false
-	b.events.add(News{Kind: WorkerLeft, Worker: w.name, Count: len(w.assigned), Died: w.died || len(w.assigned) > 0})
+	b.events.add(News{Kind: WorkerLeft, Worker: w.name, Count: len(w.assigned), Died: w.died || len(w.assigned)+len(w.shares) > 0})
 	b.workers.recordDeath(w)
 	b.reads.addOrphans(w)
 }
@@ -209,7 +209,9 @@ func (b *Board) AssignmentsListed(name string, names []string, zxid int64) {
 		name, cancelled := task.CutCancel(name)
 		u, ok := ParseUnit(name)
 		if !ok {
-			w.foreign++
+			if !b.workers.shareListed(w, name) {
+				w.foreign++
+			}
 			continue
 		}
 		if cancelled && u.IsRange() {
@@ -227,6 +229,7 @@ func (b *Board) AssignmentsListed(name string, names []string, zxid int64) {
 		w.assigned[u] = a
 	}
 	b.arrays.ordersListed(w, orders)
+	b.workers.removeUnlistedShares(w)
 	had := len(w.assigned)
 	for u, a := range w.assigned {
 		switch {

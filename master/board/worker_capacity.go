@@ -199,6 +199,7 @@ func (t *workerTable) usageOf(w *worker) usage {
 	if t.classes.hasNeeds || t.classes.hasUnreadAssigned() {
 		u = t.sumUsage(w)
 	}
+	t.addShares(w, &u)
 	u.AddStopping(t.slotsStopping(w))
 	return u
 }

@@ -129,6 +129,11 @@ func (t *workerTable) mayHoldLimit(w *worker) bool {
 	if len(t.classes.limits.byName) == 0 {
 		return false
 	}
+	for u := range w.shares {
+		if t.units.classOf(u).holdsLimit() {
+			return true
+		}
+	}
 	for u := range w.assigned {
 		if c := t.units.classOf(u); c.holdsLimit() || c == t.classes.all[unread] {
 			return true
@@ -235,7 +240,7 @@ func (p *planner) recoverTask(l lostUnit, w *worker, r *record) Move {
 		m.Kind = EndLost
 	case b.unrunnable.isExhausted(&after):
 		m.Kind = EndDead
-	case after.isSuspect() || b.directives.holds[l.unit].held || b.classes.of(r).isKeyed():
+	case after.isSuspect() || b.directives.holds[l.unit].held || b.classes.of(r).isKeyed() || b.classes.of(r).isMultiNode():
 	default:
 		c := b.classes.of(r)
 		c.acquireLimits(-1) // release the task's share of the limits; it is acquired again below
@@ -280,11 +285,12 @@ func (p *planner) cleanUpDeadWorkers() {
 		if p.budget <= 0 {
 			return
 		}
+		p.removeDeadShares(w)
 		if len(w.assigned) == 0 {
 			p.deregister(w)
 			p.removeOrders(w)
 		}
-		if w.alive || !w.hasList || w.listing == 0 || len(w.assigned)+len(w.orders)+w.foreign > 0 || w.removalTried {
+		if w.alive || !w.hasList || w.listing == 0 || len(w.assigned)+len(w.shares)+len(w.orders)+w.foreign > 0 || w.removalTried {
 			continue
 		}
 		if w.seenAlive || !clock.waitUntil(clock.start.Add(w.firstSeen+registrationGrace)) {

@@ -36,6 +36,7 @@ type worker struct {
 	listing      uint32              // sequence number of the latest listing of /assign/<name>
 	zxid         int64               // zxid of that listing
 	foreign      int                 // names in that listing that are not units
+	shares       map[Unit]nodeShare  // its parts in multi-node tasks that other workers lead
 	orders       map[Unit]endOrder   // pending orders to end array elements
 
 	removalTried bool // a RemoveList move was planned since the last listing
@@ -109,6 +110,8 @@ type workerTable struct {
 	order    []*worker       // cached result of workerTable.sorted; nil if it must be rebuilt
 	obsolete []assignmentKey // assignments to delete; entries may be stale
 
+	shareCounts map[Unit]int // the number of shares of each task that has any
+
 	health workerHealth
 
 	workersZxid, assignZxid int64 // zxids of the latest listings of /workers and /assign
@@ -138,7 +141,7 @@ func (t *workerTable) get(name string) *worker {
 
 // removeIfGone removes a worker that has no znodes left.
 func (t *workerTable) removeIfGone(w *worker) {
-	if !w.inWorkers && !w.hasList && len(w.assigned) == 0 && t.byName[w.name] == w {
+	if !w.inWorkers && !w.hasList && len(w.assigned)+len(w.shares) == 0 && t.byName[w.name] == w {
 		delete(t.byName, w.name)
 		t.health.forget(w)
 		t.order = nil
@@ -185,7 +188,7 @@ func (t *workerTable) countAssigned(w *worker, r *record, n int) {
 	c := t.classes.of(r)
 	c.assigned += n
 	c.queue.add(n, t.clock.elapsed())
-	c.usage.add(n, c.fullDemand.Slots())
+	c.usage.add(n, c.totalSlots())
 }
 
 // recountAssigned recomputes the number of assigned units of every class, queue and owner.
@@ -200,7 +203,7 @@ func (t *workerTable) recountAssigned() {
 			c := t.units.classOf(u)
 			c.assigned++
 			c.queue.addExisting(1, t.clock.elapsed())
-			c.usage.addExisting(1, c.fullDemand.Slots())
+			c.usage.addExisting(1, c.totalSlots())
 		}
 	}
 }

@@ -21,6 +21,7 @@ func resourceFlags() []cli.Flag {
 		&cli.StringFlag{Category: category, Name: "max-mem", Usage: "after an out-of-memory kill, double --mem for the next retry, up to `SIZE`; requires --mem and --retries"},
 		&cli.StringFlag{Category: category, Name: "gpus", Usage: "reserve `N` of the worker's GPUs, or a share of one GPU such as 0.5; the indexes are passed in CUDA_VISIBLE_DEVICES or ROCR_VISIBLE_DEVICES", DefaultText: "none"},
 		&cli.StringSliceFlag{Category: category, Name: "need", Usage: "reserve `NAME=N` units of a worker resource, concurrency limit or rate limit (see mw limit); NAME alone means 1; repeatable"},
+		&cli.IntFlag{Category: category, Name: "nodes", Usage: "reserve the resources on each of `N` workers; the command runs on the first and reaches the others with srun or mpirun", DefaultText: "one worker, without srun"},
 		&cli.StringFlag{Category: category, Name: "image", Usage: "run the command in a container from `IMAGE`, such as python:3.13; only workers with Podman, Docker or Apptainer get the task"},
 		&cli.StringSliceFlag{Category: category, Name: "on", Usage: "run only on workers with the label `K=V`, such as arch=arm64; repeatable"},
 		&cli.StringFlag{Category: category, Name: "constraint", Usage: "run only on workers whose labels satisfy `EXPR`, such as '(a100|h100)&!node=w3'; a word matches a label's name or value"},
@@ -30,7 +31,7 @@ func resourceFlags() []cli.Flag {
 
 // readResources validates the resource and label flags and stores them in spec.
 func readResources(c *cli.Context, spec *task.Spec) (err error) {
-	spec.Image = c.String("image")
+	spec.Image, spec.Nodes = c.String("image"), c.Int("nodes")
 	spec.Constraint, spec.Exclusive = c.String("constraint"), c.Bool("exclusive")
 	if err := constraint.Check(spec.Constraint); err != nil {
 		return cmdline.Usagef(c, "--constraint: %v", err)

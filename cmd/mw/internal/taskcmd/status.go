@@ -214,6 +214,9 @@ func printStatus(w io.Writer, t ops.Details, env bool) error {
 	}
 	field("elements", view.ElementsText(t.Task))
 	field("command", console.Abbreviate(t.Command, 400))
+	if t.Spec.Nodes > 1 {
+		field("nodes", fmt.Sprint(t.Spec.Nodes))
+	}
 	field("image", console.Abbreviate(t.Spec.Image, 400))
 	field("dir", console.Abbreviate(t.Spec.Dir, 400))
 	if n := len(t.Spec.Stdin); n > 0 {

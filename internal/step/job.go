@@ -1,0 +1,79 @@
+package step
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+)
+
+// JobVariable is the environment variable that holds the path of a task's [Job] file.
+const JobVariable = "MW_JOB"
+
+// ErrNoJob reports that the process does not belong to a task that can have steps.
+var ErrNoJob = errors.New("not inside a job")
+
+// A Job describes one attempt to its own processes on one node. The worker writes it to a file.
+type Job struct {
+	Dir  string // the task's working directory on this node
+	Bin  string // the directory with the links to srun and its relatives
+	GPUs int    // per node
+
+	// Nodes lists the task's nodes in order. It is empty on all nodes except the first.
+	Nodes []Node
+	Key   PrivateKey // the launcher's key
+
+	Agent *AgentConfig // set if the task's command on this node is an agent
+
+	path string
+}
+
+// A Node is one worker of a task.
+type Node struct {
+	Name   string // the host name, unless an earlier node has the same host
+	Worker string // the worker's name
+	CPUs   int
+	Endpoint
+}
+
+// An Endpoint is the address of an agent. The zero value stands for the launcher's own node.
+type Endpoint struct {
+	Addrs []string `json:"addrs,omitempty"` // alternatives, best first
+	Key   string   `json:"key,omitempty"`   // the agent's public key
+}
+
+// An AgentConfig configures [RunAgent].
+type AgentConfig struct {
+	ListenIP    string // empty or unspecified for all interfaces
+	LauncherKey string // the only public key that may start steps
+
+	// Announce is the path of a FIFO that receives the agent's [Endpoint] as one line of JSON. If it
+	// is empty, the agent prints the line.
+	Announce string
+
+	// Command is set for an interactive task. The agent runs it for the first launcher, and then exits
+	// with the command's exit code.
+	Command []string
+}
+
+// ReadJob reads the file that [JobVariable] names.
+func ReadJob() (*Job, error) {
+	j := &Job{path: os.Getenv(JobVariable)}
+	if j.path == "" {
+		return nil, ErrNoJob
+	}
+	data, err := os.ReadFile(j.path)
+	if err == nil {
+		err = json.Unmarshal(data, j)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the job's description in $%s, which only the running job's own account can do: %w", JobVariable, err)
+	}
+	return j, nil
+}
+
+// Encode returns the content of the job's file.
+func (j *Job) Encode() []byte {
+	data, _ := json.Marshal(j) // All fields can be encoded.
+	return data
+}

@@ -1,0 +1,241 @@
+package board
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/mwqueue/mw/internal/gang"
+)
+
+// This file implements gang scheduling for multi-node tasks; package gang describes the records.
+//
+// One move assigns a task to all of its workers, so tasks cannot deadlock by holding a part of what
+// they need. A task that has waited for long gets the [reservation], which then covers all its
+// workers. Multi-node tasks are never isolated as suspects.
+
+// A nodeShare is the scheduler's view of a further worker's part in a multi-node task.
+type nodeShare struct {
+	stage    stage  // creating, created or listed
+	listing  uint32 // sequence number of the last listing that contained the share
+	zxid     int64  // the creation zxid, in the created stage
+	removing bool   // a move that deletes the share is in flight, or was refused
+}
+
+func (c *class) isMultiNode() bool { return c.nodes > 1 }
+
+// totalSlots returns the slots that a unit of the class occupies on all of its workers.
+func (c *class) totalSlots() int { return c.fullDemand.Slots() * max(c.nodes, 1) }
+
+func (t *workerTable) setShare(w *worker, u Unit, s nodeShare) {
+	if w.shares == nil {
+		w.shares = make(map[Unit]nodeShare)
+	}
+	if t.shareCounts == nil {
+		t.shareCounts = make(map[Unit]int)
+	}
+	if _, ok := w.shares[u]; !ok {
+		t.shareCounts[u]++
+	}
+	w.shares[u] = s
+}
+
+func (t *workerTable) removeShare(w *worker, u Unit) {
+	if _, ok := w.shares[u]; !ok {
+		return
+	}
+	delete(w.shares, u)
+	if t.shareCounts[u]--; t.shareCounts[u] == 0 {
+		delete(t.shareCounts, u)
+	}
+}
+
+// shareListed records a name from the worker's current listing, and reports whether it is a share.
+func (t *workerTable) shareListed(w *worker, name string) bool {
+	id, isShare := gang.CutShare(name)
+	if !isShare {
+		return false
+	}
+	u, ok := ParseUnit(id)
+	if !ok || u.IsRange() {
+		return false
+	}
+	s, known := w.shares[u]
+	if !known || s.stage != creating {
+		s.stage = listed
+	}
+	s.listing = w.listing
+	t.setShare(w, u, s)
+	return true
+}
+
+// removeUnlistedShares removes the shares that the worker's latest listing proves to be gone.
+func (t *workerTable) removeUnlistedShares(w *worker) {
+	for u, s := range w.shares {
+		if s.listing != w.listing && (s.stage == listed || s.stage == created && w.zxid >= s.zxid) {
+			t.removeShare(w, u)
+		}
+	}
+}
+
+// resetShares derives the worker's shares from its latest listing.
+func (t *workerTable) resetShares(w *worker) {
+	for u, s := range w.shares {
+		if w.shares[u] = (nodeShare{stage: listed, listing: s.listing}); s.listing != w.listing {
+			t.removeShare(w, u)
+		}
+	}
+}
+
+// addShares adds the worker's shares to its usage.
+func (t *workerTable) addShares(w *worker, u *usage) {
+	for unit := range w.shares {
+		u.Slots++
+		if r := t.units.get(unit); r == nil || r.class == unread {
+			u.incomplete = true
+		} else {
+			u.AddNeeds(t.classes.of(r).demand)
+		}
+	}
+}
+
+// chooseNodes returns the indexes of the workers for a multi-node unit, or nil if too few have room.
+// The workers with the most free slots come first, and those to avoid come last.
+func (p *planner) chooseNodes(of *class, avoid func(string) bool) (chosen []int) {
+	if !of.mayStart() {
+		return nil
+	}
+	for i := range p.capacities {
+		if c := &p.capacities[i]; c.hasRoom(of) && c.canJoin(of) {
+			chosen = append(chosen, i)
+		}
+	}
+	if len(chosen) < of.nodes {
+		return nil
+	}
+	merit := func(i int) int {
+		if c := &p.capacities[i]; avoid == nil || !avoid(c.worker) {
+			return c.free
+		}
+		return 0
+	}
+	slices.SortStableFunc(chosen, func(i, j int) int { return cmp.Compare(merit(j), merit(i)) })
+	return chosen[:of.nodes]
+}
+
+// canJoin is like canRun, but excludes a worker on trial, whose failure would waste the other workers.
+func (c *capacity) canJoin(of *class) bool { return c.canRun(of) && !c.isTrial(of) }
+
+// hasEnoughNodes reports whether enough workers could run a multi-node unit if they were idle.
+func hasEnoughNodes(workers []capacity, of *class) bool {
+	n := 0
+	for i := range workers {
+		if workers[i].canJoin(of) {
+			n++
+		}
+	}
+	return n >= of.nodes
+}
+
+// assignNodes plans the assignment of the oldest unit of a multi-node class, and reports whether it
+// has done so. A unit waits until the workers of its previous attempt have stopped its processes.
+func (p *planner) assignNodes(of *class, u Unit, avoid func(string) bool) bool {
+	b, r := p.b, p.b.units.get(u)
+	if b.workers.shareCounts[u] > 0 {
+		return false
+	}
+	chosen := p.chooseNodes(of, avoid)
+	switch {
+	case chosen == nil:
+		if of.mayStart() {
+			b.ready.block(of, p.capacities)
+			if of.infeasible = !hasEnoughNodes(p.capacities, of); !of.infeasible {
+				p.stopPrefetchFor(of)
+			}
+		}
+		return false
+	case !b.units.isFresh(r):
+		if !r.beingRead() {
+			of.waiting.cursor = 0
+			b.reads.addUrgent(Question{Unit: u, Read: b.reads.strategy(r), soon: true})
+		}
+		for _, i := range chosen { // Younger units must not take the capacity during the read.
+			p.capacities[i].take(of)
+		}
+		return false
+	}
+	m := Move{Kind: Assign, Unit: u, Attempt: int(r.attempts) + 1, Spec: b.specs.byUnit[u]}
+	b.specs.drop(u)
+	p.bind(&m, chosen[0], int(r.deaths))
+	m.Safeguards.MayDecline = false // Excluding the worker could leave too few.
+	for _, i := range chosen[1:] {
+		c := &p.capacities[i]
+		c.take(of)
+		m.Workers = append(m.Workers, c.worker)
+		b.workers.setShare(c.owner, u, nodeShare{stage: creating})
+	}
+	if b.reservation.class == of {
+		b.reservation = reservation{}
+	}
+	p.add(m)
+	return true
+}
+
+// sharesMoved handles the result of a move that creates or deletes shares.
+func (b *Board) sharesMoved(m *Move, result Result) {
+	t := &b.workers
+	if m.IsShare {
+		if w := t.byName[m.From]; w != nil && result != Refused { // After a refusal, the share stays until the next term.
+			t.removeShare(w, m.Unit)
+		}
+		return
+	}
+	for _, name := range m.Workers {
+		w := t.byName[name]
+		if w == nil {
+			continue
+		}
+		switch s, ok := w.shares[m.Unit]; {
+		case !ok:
+		case result != Done && (s.listing != w.listing || s.listing == 0):
+			t.removeShare(w, m.Unit)
+		default:
+			s.stage, s.zxid = created, m.Zxid
+			w.shares[m.Unit] = s
+			if m.Zxid != 0 || s.listing != 0 {
+				t.removeUnlistedShares(w)
+			}
+		}
+	}
+}
+
+// removeDeadShares deletes the shares of a dead worker. The tasks' first workers then stop their attempts.
+func (p *planner) removeDeadShares(w *worker) {
+	for u, s := range w.shares {
+		if !w.alive && p.budget > 0 && s.stage != creating && !s.removing && !p.b.workers.mustAwaitSession(w, u) {
+			s.removing = true
+			w.shares[u] = s
+			p.add(Move{Kind: Unassign, Unit: u, From: w.name, IsShare: true})
+		}
+	}
+}
+
+// reserveFurtherNodes extends the reservation from its first worker to all workers that its class
+// needs. It keeps the workers that are already reserved, and adds those that are closest to fitting.
+func (r *reservation) reserveFurtherNodes(workers []capacity, emptying string) {
+	var others []*capacity
+	for i := range workers {
+		if c := &workers[i]; c.worker != r.worker && !c.hasSuspect && c.worker != emptying && c.canJoin(r.class) {
+			others = append(others, c)
+		}
+	}
+	distance := func(c *capacity) float64 {
+		if c.owner.lastCapacity != nil && c.owner.lastCapacity.reserved == r.class {
+			return min(c.deficit(r.class), 0)
+		}
+		return c.deficit(r.class)
+	}
+	slices.SortStableFunc(others, func(c, d *capacity) int { return cmp.Compare(distance(c), distance(d)) })
+	for _, c := range others[:min(len(others), r.class.nodes-1)] {
+		c.reserved = r.class
+	}
+}
