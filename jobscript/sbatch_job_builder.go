@@ -179,7 +179,9 @@ func (j *jobBuilder) clearFlags(names ...string) {
 func (j *jobBuilder) finish() error {
 	j.Flags = slices.Concat(j.Flags, j.generic, j.licenses)
 	j.countTasks()
-	j.setFlagAt(j.processLine, "nodes", strconv.Itoa(j.nodes))
+	if j.nodes > 1 {
+		j.setFlagAt(j.processLine, "nodes", strconv.Itoa(j.nodes))
+	}
 	j.addResources()
 	if err := j.addConstraint(); err != nil {
 		return atLine(j.placementLine, err)

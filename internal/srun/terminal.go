@@ -8,16 +8,18 @@ import (
 	"github.com/mwqueue/mw/internal/step"
 )
 
-// Attach connects the process to the agent of an interactive task, and returns the exit code of the
-// task's command. With wantsTerminal, the command gets a pseudo-terminal if stdin is a terminal. The
-// caller must not exit on the signals that Attach forwards.
-func Attach(key step.PrivateKey, agent step.Endpoint, p Process, wantsTerminal bool) (code int, err error) {
+// Attach connects the process to the agent of an interactive task until the task's command has exited.
+// With wantsTerminal, the command gets a pseudo-terminal if stdin is a terminal. Attach calls
+// stopOwnSignals once it forwards signals to the command.
+func Attach(key step.PrivateKey, agent step.Endpoint, p Process, wantsTerminal bool, stopOwnSignals func()) error {
 	s := &session{Process: p, isAttached: true, hasTerminal: wantsTerminal && isTerminal(p.Stdin)}
 	defer s.takeSignals()()
+	stopOwnSignals()
 	target := step.Target{Name: "the task's worker", Endpoint: agent}
 	target.Env, target.Ranks = []string{"TERM=" + p.getenv("TERM")}, []step.Rank{{Stdin: true}}
 	out := &outputs{byRank: [][2]*lineWriter{{{to: p.Stdout, unbuffered: true}, {to: p.Stderr, unbuffered: true}}}}
-	return s.launch(key, []step.Target{target}, p.Stdin, out, 0)
+	_, err := s.launch(key, []step.Target{target}, p.Stdin, out, 0)
+	return err
 }
 
 func isTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }

@@ -36,6 +36,7 @@ func SubmitCommand() *cli.Command {
 		Flags: slices.Concat([]cli.Flag{
 			&cli.BoolFlag{Name: "detach", Aliases: []string{"d"}, Usage: "print the task's ID and exit without waiting"},
 			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "stream the output while the command runs"},
+			&cli.BoolFlag{Name: "pty", Usage: "run the command interactively, in a terminal on the worker; needs a direct connection to the worker"},
 			&cli.StringFlag{Name: "name", Usage: "name the task `NAME`, for listings and \"mw ps --name\""},
 			&cli.StringSliceFlag{Name: "env", Aliases: []string{"e"}, KeepSpace: true, Usage: "set the environment variable `K=V`; K alone copies the value from this shell; repeatable"},
 			secretFlag(),
@@ -120,6 +121,9 @@ Examples:
 
 func submitTask(c *cli.Context) error {
 	script := scriptOf(c)
+	if err := checkInteractive(c); err != nil {
+		return err
+	}
 	switch {
 	case c.Bool("schema"):
 		_, err := c.App.Writer.Write(taskFormat().Schema())
@@ -151,7 +155,7 @@ func submitTask(c *cli.Context) error {
 		if spec.Stdin, err = readStdinPrefix(c.Context); err != nil {
 			return err
 		}
-	case spec.Shell != fromStdin:
+	case spec.Shell != fromStdin && !c.Bool("pty"):
 		hintUnusedStdin()
 	}
 	if c.Bool("dry-run") {
@@ -183,6 +187,9 @@ func submitTask(c *cli.Context) error {
 	}
 	if err := uploadInputs(c, client, &spec, numbers); err != nil {
 		return err
+	}
+	if c.Bool("pty") {
+		return submitInteractive(c, client, signals, spec)
 	}
 	if spec.Array != nil {
 		return submitArray(c, client, signals, spec, numbers, nil)

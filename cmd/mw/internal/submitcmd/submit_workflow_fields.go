@@ -17,7 +17,7 @@ import (
 
 // invocationFlags lists the flags that control "mw submit" itself rather than the task. They have
 // no workflow file field.
-var invocationFlags = []string{"detach", "wait-if-full", "follow", "fetch", "ordered", "tag", "script", "file", "param", "id-only", "dry-run", "schema"}
+var invocationFlags = []string{"detach", "wait-if-full", "follow", "pty", "fetch", "ordered", "tag", "script", "file", "param", "id-only", "dry-run", "schema"}
 
 // fieldKinds lists the workflow file fields whose value syntax differs from the corresponding flag.
 var fieldKinds = map[string]taskfile.Kind{

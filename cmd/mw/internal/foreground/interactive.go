@@ -1,0 +1,81 @@
+package foreground
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"os"
+	"os/signal"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/internal/srun"
+	"github.com/mwqueue/mw/internal/step"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// MakeInteractive changes a spec so that its command waits for [Interact], and returns the key to pass
+// to that function.
+func MakeInteractive(spec *task.Spec) step.PrivateKey {
+	key := step.NewKey()
+	spec.AttachKey, spec.Nodes, spec.AtMostOnce = key.Public(), max(spec.Nodes, 1), true
+	return key
+}
+
+// Interact is like [Attach] for an interactive task. Once the task runs, it connects this process's
+// streams to the command and forwards signals. With wantsTerminal, the command gets a pseudo-terminal if
+// stdin is a terminal.
+func Interact(ctx context.Context, signals chan os.Signal, stop *Canceller, key step.PrivateKey, wantsTerminal bool) (submit.Result, error) {
+	return attachForResult(ctx, signals, stop, func(ctx context.Context, _, stderr io.Writer) (submit.Result, error) {
+		var result submit.Result
+		announcement, stdout := io.Pipe() // The task's own output is one line with the address of its agent.
+		followed := make(chan error, 1)
+		go func() {
+			var err error
+			result, err = stop.Client.Follow(ctx, stop.Task, submit.Follower{Stdout: stdout, Stderr: stderr, Unreachable: WarnUnreachable})
+			_ = stdout.Close()
+			followed <- err
+		}()
+		lines := bufio.NewReader(announcement)
+		line, _, _ := lines.ReadLine()
+		agent, err := step.ParseEndpoint(line)
+		go func() { _, _ = io.Copy(io.Discard, lines) }()
+		if err != nil { // The task has ended without starting its agent.
+			err = <-followed
+			return result, err
+		}
+		own := srun.Process{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Env: os.Environ()}
+		if err := srun.Attach(key, agent, own, wantsTerminal, func() { signal.Stop(signals) }); err != nil {
+			ctx, cancel := context.WithTimeout(ctx, ShutdownTimeout)
+			defer cancel()
+			_, _ = stop.Client.RequestCancel(ctx, stop.Task) // Without its submitter, the task also ends by itself.
+			return submit.Result{}, cmdline.WithHint(err, "an interactive task needs a direct TCP connection from this machine to its worker")
+		}
+		err = <-followed
+		return result, err
+	})
+}
+
+// Follow is like [Attach] with streaming output, but also returns the task's result.
+func Follow(ctx context.Context, signals chan os.Signal, stop *Canceller) (submit.Result, error) {
+	return attachForResult(ctx, signals, stop, func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error) {
+		return waitAndPrint(ctx, stop.Client, stop.Task, true, stdout, stderr)
+	})
+}
+
+// attachForResult is like [AttachWith], but also returns the result. The result is zero if the user has
+// stopped waiting.
+func attachForResult(ctx context.Context, signals chan os.Signal, stop *Canceller, wait func(context.Context, io.Writer, io.Writer) (submit.Result, error)) (submit.Result, error) {
+	results := make(chan submit.Result, 1)
+	err := AttachWith(ctx, signals, stop, true, func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error) {
+		r, err := wait(ctx, stdout, stderr)
+		results <- r
+		return r, err
+	})
+	select {
+	case r := <-results:
+		return r, err
+	default:
+		return submit.Result{}, err
+	}
+}
