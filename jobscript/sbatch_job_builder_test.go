@@ -26,7 +26,7 @@ func TestJobScripts(t *testing.T) {
 				`--on-success=echo "$MW_ENDED_ID, exit code $MW_ENDED_EXIT" | mail -s "$MW_ENDED_NAME: $MW_ENDED_STATE" 'ada@example.org' ` +
 				`--on-failure=echo "$MW_ENDED_ID, exit code $MW_ENDED_EXIT" | mail -s "$MW_ENDED_NAME: $MW_ENDED_STATE" 'ada@example.org'`,
 		},
-		{file: "mpi.sh", err: "line 3: --nodes: 4 machines requested, but a task runs on one"},
+		{file: "mpi.sh", flags: "--timeout=24h0m0s --nodes=4 --cpus=32"},
 		{file: "onenode.sh", flags: "--exclusive=true --timeout=1h30m0s --cpus=16 --mem=32G"},
 		{file: "chain.sh", flags: "--after=1201,1202 --after-any=1203 --in=2h0m0s --priority=-2"},
 		{file: "nightly.sh", flags: "--name=nightly backup --at-most-once=true --dir=/srv/backup", files: "/dev/null"},
@@ -159,7 +159,8 @@ func TestSbatchOptions(t *testing.T) {
 		{"--job-name = x", `line 2: "x" is not an option`},
 		{"--mem", "line 2: --mem needs a value"},
 		{"--hold=1", "line 2: --hold takes no value"},
-		{"--nodes=2-4", "line 2: --nodes: 2 machines"},
+		{"--nodes=2-4", "--nodes=2"},
+		{"-N 3 -n 8 -c 2 --gpus=5 --mem=1G", "--nodes=3 --cpus=6 --gpus=2 --mem=1G"},
 		{"--bb=x", "line 2: --bb: burst buffers are not supported"},
 		{"--test-only", "line 2: --test-only: not supported, and the script would really run"},
 		{"--ntasks=0", `line 2: --ntasks: "0": want a positive integer`},

@@ -93,7 +93,7 @@ func (w *Worker) runOnNodes(live, ctx context.Context, a *attempt, deadline time
 	if failure == nil || cause != nil || err != nil && failure.outcome != task.OutcomeFailed {
 		return r, err
 	}
-	r.Outcome, r.Declined, r.Error = failure.outcome, false, strings.TrimSuffix(failure.text+"; "+r.Error, "; ")
+	r.Outcome, r.Declined, r.Warning, r.Error = failure.outcome, false, "", strings.TrimSuffix(failure.text+"; "+r.Error, "; ")
 	if r.Exit == 0 && r.Outcome == task.OutcomeFailed {
 		r.Exit = exitNotExecutable
 	}

@@ -68,7 +68,7 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 	if err != nil {
 		return startFailureIn(a.runAs(), dir, scratch != nil, err)
 	}
-	if a.isShare { // The task's output is that of its first worker.
+	if a.isShare { // Only the first worker records the task's output.
 		req.Stdout, req.Stderr = os.DevNull, os.DevNull
 	}
 	if len(w.cfg.Guard) == 0 {

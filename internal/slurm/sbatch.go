@@ -46,7 +46,7 @@ type Submission struct {
 
 // NewSubmission translates a script and the command line of sbatch.
 func NewSubmission(in jobscript.Invocation, script jobscript.Script, caller jobscript.Caller, now time.Time) (s Submission, err error) {
-	s = Submission{Spec: task.Spec{Name: script.Name, Dir: caller.Dir, Stdin: script.Text}, script: script}
+	s = Submission{Spec: task.Spec{Name: script.Name, Dir: caller.Dir, Stdin: script.Text, Nodes: 1}, script: script}
 	if s.Job, err = in.Job(script, caller); err != nil {
 		return s, err
 	}
@@ -75,6 +75,13 @@ func NewSubmission(in jobscript.Invocation, script jobscript.Script, caller jobs
 	delete(s.Spec.Env, exportVariable)
 	s.Spec.Argv = script.Argv(s.Job, s.args...)
 	return s, s.Spec.Validate()
+}
+
+// RunProgram replaces the job's script with a command, whose output is the task's own output.
+func (s *Submission) RunProgram(argv []string) {
+	s.Spec.Argv, s.Spec.Stdin = argv, nil
+	delete(s.Spec.Env, outputVariable)
+	delete(s.Spec.Env, errorVariable)
 }
 
 func (s *Submission) elementCount() int {
@@ -113,6 +120,8 @@ func (s *Submission) apply(f jobscript.Flag, now time.Time) (err error) {
 		if f.Value != task.DefaultQueue {
 			spec.Queue = f.Value
 		}
+	case "nodes":
+		spec.Nodes, err = strconv.Atoi(f.Value)
 	case "priority":
 		spec.Priority, err = strconv.Atoi(f.Value)
 	case "timeout":

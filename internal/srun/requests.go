@@ -12,8 +12,6 @@ import (
 	"strconv"
 	"strings"
 
-	"mvdan.cc/sh/v3/shell"
-
 	"github.com/mwqueue/mw/internal/hostlist"
 	"github.com/mwqueue/mw/internal/step"
 )
@@ -145,8 +143,8 @@ func parseMultiProg(text string, tasks int, extra []string) ([][]string, error) 
 			continue
 		}
 		which := strings.Fields(line)[0]
-		words, err := shell.Fields(line[len(which):], func(name string) string { return "$" + name })
-		if err != nil || len(words) == 0 {
+		words := quotedFields(line[len(which):])
+		if len(words) == 0 {
 			return nil, fmt.Errorf("%.60q has no valid command", line)
 		}
 		if which == "*" {
@@ -171,6 +169,22 @@ func parseMultiProg(text string, tasks int, extra []string) ([][]string, error) 
 		return nil, fmt.Errorf("no line has the rank %d", rank)
 	}
 	return programs, nil
+}
+
+// quotedFields splits text at white space outside of single quotes. It returns nil if a quote is not closed.
+func quotedFields(text string) []string {
+	quoted := false
+	words := strings.FieldsFunc(text, func(r rune) bool {
+		quoted = quoted != (r == '\'')
+		return !quoted && (r == ' ' || r == '\t')
+	})
+	if quoted {
+		return nil
+	}
+	for i := range words {
+		words[i] = strings.ReplaceAll(words[i], "'", "")
+	}
+	return words
 }
 
 // errNeedsMPIRun reports a step whose ranks could not connect to each other. Each would run the whole

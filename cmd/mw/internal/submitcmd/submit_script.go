@@ -171,6 +171,7 @@ func (s *batchScript) completeJob(c *cli.Context, spec *task.Spec, e submit.Elem
 	if spec.Array != nil {
 		elements = cmp.Or(elements, spec.Array.Count)
 	}
+	spec.Nodes = cmp.Or(spec.Nodes, 1) // puts srun in the PATH
 	env := s.job.Variables(*spec, elements, s.caller)
 	if s.job.All || s.job.Unsaid {
 		s.addShellEnv(env, os.Environ(), givenVariables(spec))

@@ -1,0 +1,125 @@
+package slurmcmd
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/connect"
+	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
+	"github.com/mwqueue/mw/internal/slurm"
+	"github.com/mwqueue/mw/internal/srun"
+	"github.com/mwqueue/mw/internal/step"
+	"github.com/mwqueue/mw/jobscript"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/urfave/cli/v2"
+)
+
+const srunHelp = `Inside a job, starts a step: one process per rank, on the job's nodes. Steps that
+run concurrently share the job's CPUs and GPUs. Signals are forwarded to the
+ranks. The exit code is the highest of their codes, or 128+n for signal n.
+
+Outside a job, submits a job for the step and waits for it. With --pty, or if
+stdin is a file or a pipe, srun connects directly to the job's first worker.
+
+The options are those of Slurm's srun. Options that only bind or place
+processes have no effect. Start MPI programs with mpirun.
+
+Examples:
+   srun --ntasks 4 --label hostname
+   srun --cpus-per-task 4 --mem 8G --pty bash`
+
+func runSrun(c *cli.Context) error {
+	line, err := srun.Parse(c.Args().Slice())
+	if err != nil {
+		_ = report(c, cmdline.Usagef(c, "%v", err))
+		return cmdline.Exit(exitBadOption)
+	}
+	if done, err := printAbout(c, line.Has); done {
+		return err
+	}
+	if len(line.Command) == 0 {
+		return errors.New("No command given to execute.") //lint:ignore ST1005 Slurm's text
+	}
+	job, err := step.ReadJob()
+	switch {
+	case errors.Is(err, step.ErrNoJob) && line.Has("jobid"):
+		return srun.ErrOtherJob
+	case errors.Is(err, step.ErrNoJob):
+		return submitStep(c, line)
+	case err != nil:
+		return err
+	}
+	code, err := srun.Run(line, job, srun.Process{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Env: os.Environ()})
+	_ = report(c, err)
+	return cmdline.Exit(code)
+}
+
+// submitStep submits a job whose command is the same call of srun, and waits for it.
+func submitStep(c *cli.Context, line srun.CommandLine) error {
+	s, err := stepSubmission(line, c.Args().Slice())
+	if err != nil {
+		return err
+	}
+	for _, text := range s.Warnings {
+		notef(c, "warning", "%s", text)
+	}
+	var key step.PrivateKey
+	if line.Has("pty") || !line.Has("input") && stdinHasData() {
+		key = foreground.MakeInteractive(&s.Spec)
+	}
+	signals, stop := foreground.NotifySignals(c)
+	defer stop()
+	q, err := connect.OpenClient(c)
+	if err != nil {
+		return err
+	}
+	defer q.Close()
+	canceller := &foreground.Canceller{Client: q}
+	if canceller.Task, err = create(c.Context, q, s); err != nil {
+		return err
+	}
+	var r submit.Result
+	if ctx := context.WithoutCancel(c.Context); key != nil {
+		r, err = foreground.Interact(ctx, signals, canceller, key, line.Has("pty"))
+	} else {
+		r, err = foreground.Follow(ctx, signals, canceller)
+	}
+	if err != nil && r.Status == task.StatusFailed && r.Last.Exit != 0 { // Slurm reserves no exit codes.
+		return cmdline.Exit(r.Last.Exit)
+	}
+	return err
+}
+
+// stepSubmission returns the job for a call of srun with the given arguments.
+func stepSubmission(line srun.CommandLine, args []string) (s slurm.Submission, err error) {
+	options := append([]string{"--no-requeue", "--job-name=" + filepath.Base(line.Command[0])}, line.JobArgs...)
+	in, err := jobscript.ParseInvocation(options, func(name string) (string, bool) {
+		if name == "SBATCH_PARTITION" {
+			return os.LookupEnv("SLURM_PARTITION")
+		}
+		return "", false
+	})
+	if err != nil {
+		return s, err
+	}
+	empty, err := jobscript.Read("srun", []byte("#!/bin/sh\n:\n"))
+	from, callerErr := currentCaller()
+	if err = errors.Join(err, callerErr); err != nil {
+		return s, err
+	}
+	if s, err = slurm.NewSubmission(in, empty, from, time.Now()); err == nil {
+		s.RunProgram(append([]string{"srun"}, args...))
+	}
+	return s, err
+}
+
+// stdinHasData reports whether stdin is redirected from anything but a device such as /dev/null.
+func stdinHasData() bool {
+	info, err := os.Stdin.Stat()
+	return err == nil && info.Mode()&os.ModeCharDevice == 0
+}
