@@ -72,6 +72,7 @@ func (sub *submission) tasksWithKeys(ctx context.Context, s *coordinator.Session
 	b := sub.b
 	probe, err := sub.c.keyProbes.Do(ctx, s, b)
 	v := probe.at
+	sub.leader = probe.leader
 	if err = cmp.Or(err, probe.err); err != nil {
 		return nil, snapshot{}, err
 	}
@@ -123,6 +124,7 @@ func (sub *submission) tasksWithKeys(ctx context.Context, s *coordinator.Session
 type keyProbe struct {
 	at     snapshot
 	unused map[string]bool // shared by the batches of one probe
+	leader *leaderInfo     // nil unless a batch requires capabilities
 	err    error
 }
 
@@ -138,8 +140,15 @@ func (c *Client) probeKeys(ctx context.Context, s *coordinator.Session, batches 
 			}
 		}
 	}
+	withLeader := slices.ContainsFunc(batches, func(b *batch) bool { return len(b.requires) > 0 })
+	if withLeader {
+		reads = append(reads, leaderReads()...)
+	}
 	v, got, err := c.readSnapshot(ctx, s, reads...)
-	p := keyProbe{v, make(map[string]bool, len(keys)), err}
+	p := keyProbe{at: v, unused: make(map[string]bool, len(keys)), err: err}
+	if withLeader && err == nil {
+		p.leader = new(newLeaderInfo(got[len(keys):]))
+	}
 	for i := 0; i < len(keys) && err == nil; i++ {
 		p.unused[keys[i]] = errors.Is(got[i].Err, coordinator.ErrNoNode)
 	}

@@ -140,8 +140,13 @@ func (sub *submission) checkCapabilities(ctx context.Context, s *coordinator.Ses
 	if len(sub.b.requires) == 0 {
 		return nil
 	}
-	version, err := sub.c.checkMasterSupports(ctx, s, sub.b.requires)
-	sub.b.term = version
+	var err error
+	if leader := sub.leader; leader != nil {
+		sub.leader = nil
+		sub.b.term, err = leader.supports(sub.b.requires)
+	} else {
+		sub.b.term, err = sub.c.checkMasterSupports(ctx, s, sub.b.requires)
+	}
 	return err
 }
 
@@ -153,6 +158,11 @@ func (c *Client) checkMasterSupports(ctx context.Context, s *coordinator.Session
 	if err != nil {
 		return 0, fmt.Errorf("submit: read the master's term: %w", err)
 	}
+	return now.supports(capabilities)
+}
+
+// supports implements [Client.checkMasterSupports].
+func (now *leaderInfo) supports(capabilities []string) (version int32, err error) {
 	leads := now.master.Err == nil
 	if !leads && !errors.Is(now.master.Err, coordinator.ErrNoNode) {
 		return 0, fmt.Errorf("submit: read the master's address: %w", now.master.Err)
@@ -163,7 +173,7 @@ func (c *Client) checkMasterSupports(ctx context.Context, s *coordinator.Session
 	} else if now.assign.Err != nil {
 		return 0, fmt.Errorf("submit: read the master's term: %w", now.assign.Err)
 	}
-	term := task.ParseTerm(now.assign.Bytes)
+	term := now.term
 	// The active master did not write a term record to /assign, so it is a person using zkCli or a
 	// third-party program.
 	if leads && now.assign.Stat.Mzxid < now.master.Stat.Czxid {
@@ -177,16 +187,27 @@ func (c *Client) checkMasterSupports(ctx context.Context, s *coordinator.Session
 }
 
 // A leaderInfo holds the reads of /master and /assign, which identify the master and its term.
-type leaderInfo struct{ master, assign coordinator.Got }
+type leaderInfo struct {
+	master, assign coordinator.Got
+	term           task.Term // parsed from assign
+}
 
 // readLeaderInfo reads /master and /assign once, and returns a copy of the result for each caller
 // in the batch.
 func readLeaderInfo(ctx context.Context, s *coordinator.Session, all []struct{}) []leaderInfo {
-	got := s.ReadEach(ctx, []coordinator.Read{
+	return slices.Repeat([]leaderInfo{newLeaderInfo(s.ReadEach(ctx, leaderReads()))}, len(all))
+}
+
+func leaderReads() []coordinator.Read {
+	return []coordinator.Read{
 		coordinator.ReadData(task.MasterPath),
 		coordinator.ReadData(task.AssignPath), // read after /master, so that the term is at least as recent as that master
-	})
-	return slices.Repeat([]leaderInfo{{got[0], got[1]}}, len(all))
+	}
+}
+
+// newLeaderInfo converts the results of leaderReads.
+func newLeaderInfo(got []coordinator.Got) leaderInfo {
+	return leaderInfo{got[0], got[1], task.ParseTerm(got[1].Bytes)}
 }
 
 // describeMaster formats a master's address and version for an error message.

@@ -171,6 +171,8 @@ type submission struct {
 
 	inputs *blobstore.Retention // protects the inputs of the tasks; nil if they have none
 
+	leader *leaderInfo // was read together with the idempotency keys; nil once it has been used
+
 	partial bool // a limit on waiting tasks may shorten the batch
 
 	// The "lost" field is set if the reply to a create request was lost and the outcome is still
@@ -267,6 +269,10 @@ func (sub *submission) try(ctx context.Context, s *coordinator.Session) ([]task.
 			return ids, err
 		}
 		sub.lost = snapshot{}
+	}
+	if sub.b.keyed && len(sub.b.ops) == 1 {
+		sub.c.keyed.active.Add(1)
+		defer sub.c.keyed.active.Add(-1)
 	}
 	var ids []task.ID
 	var now snapshot

@@ -45,6 +45,7 @@ type keyedWriter struct {
 	lock    chan struct{} // holds one element while a transaction is in flight
 	singles coalesce.Coalescer[*singleCreate, createResult]
 
+	active    atomic.Int64              // the submits of single tasks in progress; their lookups wait behind a transaction in flight
 	written   atomic.Int32              // the version of /tasks that the latest transaction wrote; 0 before the first
 	contended atomic.Pointer[time.Time] // when a transaction last found that another client had changed that version
 }
@@ -57,7 +58,10 @@ const (
 	keyedGap = 10 * time.Millisecond
 
 	// keyedBurst is the time between pauses while no other client uses idempotency keys.
-	keyedBurst = 100 * time.Millisecond
+	keyedBurst = 200 * time.Millisecond
+
+	// keyedLinger is how long a transaction may wait for the callers of the previous transaction.
+	keyedLinger = 5 * time.Millisecond
 
 	// contendedFor is how long a client pauses after every transaction, once another client has used a key.
 	contendedFor = 5 * time.Second
@@ -67,6 +71,7 @@ func newKeyedWriter(index *taskIndex) *keyedWriter {
 	w := &keyedWriter{index: index, lock: make(chan struct{}, 1)}
 	w.singles.Send, w.singles.Select = w.sendSingles, w.selectSingles
 	w.singles.Semaphore, w.singles.MinGap, w.singles.Burst = w.lock, keyedGap, w.burst
+	w.singles.MaxLinger, w.singles.Callers = keyedLinger, &w.active
 	return w
 }
 

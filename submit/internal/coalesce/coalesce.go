@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -45,12 +46,24 @@ type Coalescer[Q, A any] struct {
 	// Burst, if not nil, returns how long batches may follow each other before MinGap applies.
 	Burst func() time.Duration
 
-	burstBegan, lastSent time.Time // used only by the goroutine that sends batches
+	// MaxLinger, if positive, lets a batch wait for the callers of the previous batch to send their next
+	// requests. Otherwise such callers form two groups that take turns. A batch waits no longer than the
+	// previous batch took. MaxLinger requires a Semaphore.
+	MaxLinger time.Duration
+
+	// Callers, if not nil, counts the goroutines that are in Do or are preparing to call it.
+	Callers *atomic.Int64
+
+	// These fields are changed only by the goroutine that sends batches, under mu if Do reads them.
+	burstBegan, lastSent time.Time
+	lastTook             time.Duration
+	callers              int // the requests that were queued or in flight when the previous batch completed
 
 	mu        sync.Mutex // protects the fields below
 	busy      bool       // a goroutine is sending a batch, and will check the queue when it is done
 	contended bool       // the most recent request overlapped with another request
 	queue     []*call[Q, A]
+	complete  chan struct{} // is closed when the queue has as many requests as the callers field; nil unless a batch lingers
 }
 
 // A call is a queued request.
@@ -84,6 +97,10 @@ func (c *Coalescer[Q, A]) Do(ctx context.Context, s *coordinator.Session, reques
 	}
 	queued := &call[Q, A]{session: s, request: request, response: make(chan A, 1)}
 	c.queue, c.contended = append(c.queue, queued), true
+	if c.complete != nil && len(c.queue) >= c.callers {
+		close(c.complete)
+		c.complete = nil
+	}
 	c.mu.Unlock()
 	if idle {
 		go c.drain()
@@ -132,6 +149,9 @@ func (c *Coalescer[Q, A]) pending() int {
 // can return as soon as it has its response.
 func (c *Coalescer[Q, A]) drain() {
 	for n := c.pending(); n > 0; n = c.pending() {
+		if c.MaxLinger > 0 {
+			n = c.linger()
+		}
 		if c.Semaphore != nil {
 			c.Semaphore <- struct{}{}
 		}
@@ -141,10 +161,17 @@ func (c *Coalescer[Q, A]) drain() {
 		if calls, batch := c.nextBatch(); len(calls) > 0 {
 			// Use a background context, because one caller's cancellation must not affect the other
 			// requests in the batch. Send cannot block forever: it returns when the session ends.
-			for i, response := range c.Send(context.Background(), calls[0].session, batch) {
+			began := time.Now()
+			responses := c.Send(context.Background(), calls[0].session, batch)
+			c.mu.Lock()
+			c.lastSent, c.lastTook, c.callers = time.Now(), time.Since(began), len(calls)+len(c.queue)
+			if c.Callers != nil {
+				c.callers = int(c.Callers.Load())
+			}
+			c.mu.Unlock()
+			for i, response := range responses {
 				calls[i].response <- response
 			}
-			c.lastSent = time.Now()
 		}
 		if c.Semaphore != nil {
 			<-c.Semaphore
@@ -152,6 +179,24 @@ func (c *Coalescer[Q, A]) drain() {
 			runtime.Gosched() // lets the callers queue their next requests, as in Do
 		}
 	}
+}
+
+// linger waits for the callers of the previous batch, and returns the length of the queue.
+func (c *Coalescer[Q, A]) linger() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if left := min(c.lastTook, c.MaxLinger) - time.Since(c.lastSent); left > 0 && len(c.queue) < c.callers {
+		complete := make(chan struct{})
+		c.complete = complete
+		c.mu.Unlock()
+		select {
+		case <-complete:
+		case <-time.After(left):
+		}
+		c.mu.Lock()
+		c.complete = nil
+	}
+	return len(c.queue)
 }
 
 // pause waits for MinGap if n requests are queued and the current burst is over.

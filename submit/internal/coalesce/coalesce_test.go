@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -158,4 +159,27 @@ func TestBurstPostponesMinGap(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Without lingering, callers that repeat their requests form two groups, and each request takes two turns.
+func TestLingerKeepsCallersTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDoubler()
+		d.Semaphore, d.MaxLinger = make(chan struct{}, 1), time.Minute
+		var wg sync.WaitGroup
+		start := time.Now()
+		for i := range 4 {
+			wg.Go(func() {
+				for range 10 {
+					time.Sleep(time.Duration(i+1) * time.Millisecond)
+					if _, err := d.Do(t.Context(), nil, i); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+		if wg.Wait(); time.Since(start) > 13*time.Second {
+			t.Errorf("10 rounds of 1 s took %v", time.Since(start))
+		}
+	})
 }
