@@ -91,7 +91,7 @@ func (c *Group) Expect(ref ops.Ref) {
 func (c *Group) Attach(ctx context.Context, ref ops.Ref, spec task.Spec, label string, before ...<-chan struct{}) (ended <-chan struct{}) {
 	// Shorten the label to save memory: commands can be long, and a group can have many tasks.
 	label = console.Abbreviate(label, 60)
-	spec = task.Spec{Shell: console.Abbreviate(spec.Shell, 60), Dir: spec.Dir, Handler: spec.Handler, Array: spec.Array}
+	spec = task.Spec{Shell: console.Abbreviate(spec.Shell, 60), Dir: spec.Dir, Handler: spec.Handler, Array: spec.Array, Inputs: spec.Inputs}
 	c.progress.begin(ref.ID, spec.Array != nil)
 	c.hint.Do(func() {
 		go HintPendingReason(ctx, c.client, ref.ID) // Exits when ctx is cancelled.
