@@ -146,8 +146,17 @@ type signalServer struct {
 	commands *commandTable
 	log      zerolog.Logger
 
-	answers map[string]signals.Answer // by request ID, so that no request is applied twice
+	answers map[string]timedAnswer // by request ID, so that no request is applied twice
 }
+
+type timedAnswer struct {
+	signals.Answer
+	at time.Time
+}
+
+// answerRetention is how long an answer waits for its client. A task that requeues itself is often
+// stopped before it can remove its request.
+const answerRetention = time.Minute
 
 // run answers the open requests whenever the pending channel delivers, until ctx is done.
 func (v *signalServer) run(ctx context.Context, pending <-chan struct{}) {
@@ -170,20 +179,22 @@ func (v *signalServer) answer(ctx context.Context) error {
 	if err != nil || !slices.ContainsFunc(requests, isUnanswered) {
 		return err
 	}
-	answers := make(map[string]signals.Answer)
-	for i, r := range requests {
-		if r.Answer != nil {
+	answers := make(map[string]timedAnswer)
+	var kept []signals.Request
+	for _, r := range requests {
+		answer, applied := v.answers[r.ID]
+		if r.Answer != nil && time.Since(answer.at) > answerRetention {
 			continue
 		}
-		answer, applied := v.answers[r.ID]
 		if !applied {
-			answer = v.commands.apply(v.instance, r)
+			answer = timedAnswer{v.commands.apply(v.instance, r), time.Now()}
 			v.log.Info().Str("task", r.Task).Str("signal", r.Signal).Bool("requeue", r.Requeue).Int("commands", answer.Commands).Msg("signal request applied")
 		}
-		answers[r.ID], requests[i].Answer = answer, &answer
+		answers[r.ID], r.Answer = answer, &answer.Answer
+		kept = append(kept, r)
 	}
 	v.answers = answers
-	_, err = v.s.Set(ctx, path, signals.WithRequests(record, requests), stat.Version)
+	_, err = v.s.Set(ctx, path, signals.WithRequests(record, kept), stat.Version)
 	return err
 }
 
