@@ -2,6 +2,7 @@ package placement
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -21,10 +22,20 @@ type Group struct {
 	Timeout task.Duration `json:"timeout,omitzero"`
 	Nodes   int           `json:"nodes,omitempty"` // set if each task needs several workers
 	Count   int           `json:"count"`
+
+	Exclusive bool `json:"exclusive,omitempty"` // each task needs a whole worker
 }
 
 // Slots returns the number of slots that each task of the group occupies.
 func (g Group) Slots() int { return task.Demand{Needs: g.Needs}.Slots() }
+
+// slotsOn returns the number of slots that each task occupies on a worker with the given number of slots.
+func (g Group) slotsOn(slots int) int {
+	if g.Exclusive {
+		return max(slots, g.Slots())
+	}
+	return g.Slots()
+}
 
 // WorkersNeeded returns how many new workers like the template it takes to start all tasks
 // concurrently, but no more than the given maximum. The tasks fill the spare workers first, which are
@@ -32,7 +43,7 @@ func (g Group) Slots() int { return task.Demand{Needs: g.Needs}.Slots() }
 func WorkersNeeded(groups []Group, spare []task.Registration, template task.Registration, now time.Time, most int) int {
 	groups = slices.Clone(groups)
 	slices.SortStableFunc(groups, func(g, h Group) int { // largest first
-		return cmp.Or(cmp.Compare(h.Slots(), g.Slots()), cmp.Compare(len(h.Needs), len(g.Needs)), cmp.Compare(h.Needs[task.Memory], g.Needs[task.Memory]))
+		return cmp.Or(cmp.Compare(h.slotsOn(math.MaxInt), g.slotsOn(math.MaxInt)), cmp.Compare(len(h.Needs), len(g.Needs)), cmp.Compare(h.Needs[task.Memory], g.Needs[task.Memory]))
 	})
 	workers := slices.Clone(spare)
 	for i := range groups {
@@ -47,7 +58,7 @@ func WorkersNeeded(groups []Group, spare []task.Registration, template task.Regi
 		for i := range groups {
 			g := &groups[i]
 			for g.Count > 0 && HasTime(w, time.Duration(g.Timeout), now) && Fits(task.Demand{Needs: g.Needs}, free, left) {
-				free, left, placed = free-g.Slots(), left.Less(g.Needs), true
+				free, left, placed = free-g.slotsOn(free), left.Less(g.Needs), true
 				g.Count--
 			}
 		}
@@ -84,7 +95,7 @@ func (g *Group) placeOnNodes(workers *[]task.Registration, template task.Registr
 			*workers = append(*workers, template)
 		}
 		w := &(*workers)[i]
-		w.Slots, w.Offers = w.Slots-g.Slots(), w.Offers.Less(g.Needs)
+		w.Slots, w.Offers = w.Slots-g.slotsOn(w.Slots), w.Offers.Less(g.Needs)
 	}
 	return true
 }

@@ -22,6 +22,7 @@ func TestWorkersNeeded(t *testing.T) {
 		{"maximum", []Group{{Count: 1e6}}, nil, 10},
 		{"memory", []Group{{Needs: task.Amounts{task.Memory: 5}, Count: 3}}, nil, 3},
 		{"small tasks fill gaps", []Group{{Count: 2}, {Needs: task.Amounts{task.CPUs: 3}, Count: 2}}, nil, 2},
+		{"exclusive", []Group{{Count: 2}, {Exclusive: true, Count: 2}}, nil, 3},
 		{"too large", []Group{{Needs: task.Amounts{task.CPUs: 5}, Count: 1}}, nil, 0},
 		{"spare worker", []Group{{Count: 5}}, []task.Registration{expiring}, 1},
 		{"spare worker lacks time", []Group{{Timeout: task.Duration(time.Hour), Count: 5}}, []task.Registration{expiring}, 2},

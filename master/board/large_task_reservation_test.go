@@ -37,6 +37,31 @@ func TestMultiSlotUnitIsNotStarved(t *testing.T) {
 	}
 }
 
+// An exclusive task runs alone, and small tasks that keep arriving do not starve it.
+func TestExclusiveUnitRunsAlone(t *testing.T) {
+	s := newSim(t)
+	s.startTerm()
+	s.register("w")
+	s.submit(simTask{})
+	s.submit(simTask{})
+	s.settle()
+	exclusive := s.submit(simTask{exclusive: true})
+	for n := 0; s.tasks[exclusive].ran == 0; n++ {
+		if n > 100 {
+			t.Fatal("the exclusive task never runs")
+		}
+		s.submit(simTask{})
+		s.report("w", slices.Min(slices.Collect(maps.Keys(s.assign["w"]))), "done", "done")
+		s.clock = s.clock.Add(time.Second)
+		s.settle()
+	}
+	s.submit(simTask{})
+	s.settle()
+	if n := len(s.assign["w"]); n != 1 {
+		t.Errorf("the worker has %d tasks, want only the exclusive task", n)
+	}
+}
+
 // Short tasks are prefetched, but a task that needs a license resource cannot be. That task must
 // nevertheless get one of the next free slots.
 func TestPrefetchDoesNotStarveTaskWithResources(t *testing.T) {

@@ -52,6 +52,7 @@ type simTask struct {
 	handler   string
 	on        map[string]string
 	needs     task.Amounts
+	exclusive bool
 	submitted time.Time
 	attempts  []string // the outcome of each attempt, such as "lost by w1"
 	status    string
@@ -67,7 +68,7 @@ type simTask struct {
 }
 
 func (node *simTask) spec() task.Spec {
-	s := task.Spec{Control: node.control, Requires: node.requires, AtMostOnce: node.once, Expire: task.Duration(node.expire), Priority: node.priority, Queue: node.queue, Handler: node.handler, On: node.on, Needs: node.needs, After: node.after}
+	s := task.Spec{Control: node.control, Requires: node.requires, AtMostOnce: node.once, Expire: task.Duration(node.expire), Priority: node.priority, Queue: node.queue, Handler: node.handler, On: node.on, Exclusive: node.exclusive, Needs: node.needs, After: node.after}
 	if s.Control != "" {
 		s.Task = node.target.TaskID()
 	}

@@ -43,7 +43,7 @@ func (b *Board) Startable(w *task.Registration) (s placement.Startable) {
 		for _, k := range c.claims {
 			byLimit[k.limit] += int64(n) * k.n
 		}
-		s.Groups = append(s.Groups, placement.Group{Queue: c.queueName, Needs: c.demand.Needs, Timeout: task.Duration(c.timeout), Nodes: c.nodes, Count: n})
+		s.Groups = append(s.Groups, placement.Group{Queue: c.queueName, Needs: c.demand.Needs, Timeout: task.Duration(c.timeout), Nodes: c.nodes, Exclusive: c.demand.Exclusive, Count: n})
 	}
 	return s
 }
