@@ -68,6 +68,9 @@ func (s *Script) readDirectives() error {
 			s.warn(number, "begins with a no-break space, probably copied from a web page: replace it with a normal space")
 		}
 		s.checkForeignLine(number, line, top)
+		if strings.HasPrefix(line, "#SLURM -") { // sbatch still accepts this old prefix
+			line = "#SBATCH" + strings.TrimPrefix(line, "#SLURM")
+		}
 		for mark, lines := range map[string]*[]Line{"#MW": &s.Lines, "#SBATCH": &s.Sbatch} {
 			rest, ok := strings.CutPrefix(strings.ReplaceAll(line, noBreak, " "), mark)
 			if !ok || rest != "" && !strings.ContainsAny(rest[:1], " \t-") {

@@ -73,7 +73,7 @@ func environmentOptions(lookupEnv func(string) (string, bool)) (words []string) 
 		switch o, _ := findOption(name); {
 		case o.takes != requiredValue && isSwitch:
 			words = append(words, "--"+name)
-		case o.takes != noValue && value != "":
+		case o.takes == requiredValue && value != "", o.takes == optionalValue && value != "0" && value != "no":
 			words = append(words, fmt.Sprintf("--%s=%s", name, value))
 		}
 	}

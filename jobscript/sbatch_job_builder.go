@@ -133,7 +133,7 @@ func (j *jobBuilder) readLine(words []string) error {
 		}
 		words = rest
 		switch {
-		case o.sbatchOnly && j.isSbatch:
+		case o.sbatchOnly && j.isSbatch && j.line == 0:
 		case o.unsupported != "":
 			err = errors.New(o.unsupported)
 		case o.read != nil:
@@ -181,6 +181,9 @@ func (j *jobBuilder) finish() error {
 	j.countTasks()
 	if j.nodes > 1 {
 		j.setFlagAt(j.processLine, "nodes", strconv.Itoa(j.nodes))
+	}
+	if j.nodes > 1 && j.has("no-kill") { // The death of any worker stops a multi-node task.
+		j.ignore("no-kill", "")
 	}
 	j.addResources()
 	if err := j.addConstraint(); err != nil {

@@ -20,7 +20,7 @@ type option struct {
 	takes       int
 	read        func(j *jobBuilder, value string) error // applies the option; nil if the option is ignored with a notice
 	unsupported string                                  // if set, the option is an error with this message
-	sbatchOnly  bool                                    // the sbatch command handles the option itself
+	sbatchOnly  bool                                    // the option is supported on the command line of sbatch, which handles it
 	bookkeeping bool                                    // the option only labels the job, so the sbatch command accepts it silently
 	aliasOf     string
 }

@@ -88,6 +88,9 @@ func TestEveryDocumentedFlagExists(t *testing.T) {
 			t.Fatal(err)
 		}
 		ours := foreign.ReplaceAllString(string(text), "")
+		if base := filepath.Base(name); base == "slurm.md" || base == "multi-node.md" { // These pages have the flags of Slurm's commands and of workflow tools.
+			continue
+		}
 		if filepath.Base(name) == "from-cron-parallel-slurm.md" {
 			ours = moving.ReplaceAllString(ours, " ")
 		}

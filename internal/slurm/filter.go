@@ -29,7 +29,8 @@ func NewFilter(o Options, me string) (f Filter, err error) {
 // Matches reports whether a job passes all parts of the filter except for the IDs.
 func (f Filter) Matches(j Job) bool {
 	return allows(f.Users, j.Task.Owner) && allows(f.Names, j.Task.Spec.Name) && allows(f.Partitions, j.Task.Spec.QueueName()) &&
-		allows(f.Accounts, j.Account()) && allows(f.Nodes, j.Node) && allows(f.States, j.State)
+		allows(f.Accounts, j.Account()) && allows(f.States, j.State) &&
+		(allows(f.Nodes, j.Node) || slices.ContainsFunc(j.OtherNodes, func(node string) bool { return allows(f.Nodes, node) }))
 }
 
 // MatchesEnded reports whether the filter can match a job that has ended.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/hostlist"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
@@ -25,7 +26,8 @@ type Job struct {
 	Positions []array.Range
 
 	State      State
-	Node       string
+	Node       string   // the node that runs the script
+	OtherNodes []string // of a running multi-node job
 	Start, End time.Time
 	Last       task.Attempt // the last finished attempt
 
@@ -148,7 +150,10 @@ func (j Job) count(variable string) int {
 	return max(n, 1)
 }
 
-func (j Job) nodes() int { return j.count("SLURM_JOB_NUM_NODES") }
+func (j Job) nodes() int { return max(j.Task.Spec.Nodes, 1) }
+
+// nodeList returns the job's nodes in range syntax.
+func (j Job) nodeList() string { return hostlist.Compress(append([]string{j.Node}, j.OtherNodes...)) }
 
 func (j Job) cpus() int { return j.Task.Spec.Demand().Slots() * j.nodes() }
 

@@ -240,7 +240,7 @@ func sacctFields() []sacctField {
 		{"MaxVMSize", 10, stepRows, unrecorded},
 		{"NCPUS", 10, allRows, cpus},
 		{"NNodes", 8, allRows, nodes},
-		{"NodeList", 15, allRows, func(j jobAt) string { return cmp.Or(j.Node, "None assigned") }},
+		{"NodeList", 15, allRows, func(j jobAt) string { return cmp.Or(j.nodeList(), "None assigned") }},
 		{"NTasks", 8, stepRows, constant[jobAt]("1")},
 		{"Partition", 10, jobRows, func(j jobAt) string { return j.Task.Spec.QueueName() }},
 		{"Priority", 10, jobRows, jobAt.priority},

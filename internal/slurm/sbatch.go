@@ -235,7 +235,7 @@ func (s *Submission) Exported(environ []string) (entries []string) {
 			entries = append(entries, entry)
 		}
 	}
-	if list := s.Job.Options["export"]; list != "" {
+	if list := s.Job.Options["export"]; list != "" && !strings.EqualFold(list, "ALL") {
 		entries = append(entries, exportVariable+"="+list)
 	}
 	return entries

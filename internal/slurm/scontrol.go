@@ -55,7 +55,7 @@ func ShowJobs(jobs []Job, oneLine bool, now time.Time) string {
 			"SubmitTime="+timeText(j.Task.Submitted, "Unknown"),
 			fmt.Sprintf("StartTime=%s EndTime=%s", timeText(j.Start, "Unknown"), timeText(j.expectedEnd(), "Unknown")),
 			"Partition="+spec.QueueName(),
-			"NodeList="+j.Node,
+			"NodeList="+j.nodeList(),
 			fmt.Sprintf("NumNodes=%d NumCPUs=%d NumTasks=%d CPUs/Task=%d", j.nodes(), j.cpus(), max(j.count("SLURM_NTASKS"), j.nodes()), j.count("SLURM_CPUS_PER_TASK")),
 			"TRES="+j.resources(),
 			"Features="+orNull(spec.Constraint),

@@ -62,6 +62,9 @@ func NewSqueue(o Options, me, defaultFormat string) (q Squeue, err error) {
 	if err != nil {
 		return q, err
 	}
+	for i, c := range q.columns {
+		q.columns[i].whole = strings.IndexByte("MlL", c.letter) >= 0 // durations
+	}
 	for _, key := range splitList(cmp.Or(o.Value("sort"), "P,t,-Q")) {
 		columns, err := parseFormat("%"+strings.TrimLeft(key, "+-"), squeueFields())
 		if err != nil || columns[1].value == nil {
@@ -139,7 +142,7 @@ func squeueFields() []field[jobAt] {
 		{'T', "State", "STATE", func(j jobAt) string { return string(j.State) }},
 		{'r', "Reason", "REASON", func(j jobAt) string { return j.reason(j.now) }},
 		{'R', "ReasonList", "NODELIST(REASON)", jobAt.nodesOrReason},
-		{'N', "NodeList", "NODELIST", func(j jobAt) string { return j.Node }},
+		{'N', "NodeList", "NODELIST", jobAt.nodeList},
 		{'B', "BatchHost", "EXEC_HOST", func(j jobAt) string { return cmp.Or(j.Node, "n/a") }},
 		{'Y', "SchedNodes", "SCHEDNODES", constant[jobAt]("(null)")},
 		{'M', "TimeUsed", "TIME", func(j jobAt) string { return shortDuration(j.elapsed(j.now)) }},
@@ -184,7 +187,7 @@ func (j jobAt) nodesOrReason() string {
 	if reason := j.reason(j.now); reason != "None" {
 		return "(" + reason + ")"
 	}
-	return j.Node
+	return j.nodeList()
 }
 
 // expectedEnd returns the job's end, or the time at which a running job reaches its limit.

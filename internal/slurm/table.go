@@ -22,6 +22,7 @@ type column[R any] struct {
 	field[R]
 	width  int // 0 for no padding
 	right  bool
+	whole  bool // values are not truncated
 	suffix string
 }
 
@@ -79,20 +80,24 @@ func cutWidth(text string) (width int, rest string) {
 
 // writeTable writes the rows, after a header line if one is wanted.
 func writeTable[R any](b *strings.Builder, columns []column[R], rows []R, header bool) {
-	line := func(text func(column[R]) string) {
+	line := func(isHeader bool, text func(column[R]) string) {
 		for _, c := range columns {
 			if c.value != nil {
-				b.WriteString(fit(text(c), c.width, c.right, ""))
+				value := text(c)
+				if c.whole && !isHeader {
+					c.width = max(c.width, len(value))
+				}
+				b.WriteString(fit(value, c.width, c.right, ""))
 			}
 			b.WriteString(c.suffix)
 		}
 		b.WriteByte('\n')
 	}
 	if header {
-		line(func(c column[R]) string { return c.header })
+		line(true, func(c column[R]) string { return c.header })
 	}
 	for _, row := range rows {
-		line(func(c column[R]) string { return c.value(row) })
+		line(false, func(c column[R]) string { return c.value(row) })
 	}
 }
 

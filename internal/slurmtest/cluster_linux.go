@@ -35,19 +35,35 @@ type Cluster struct {
 // cluster and all processes in it are killed when the test ends.
 func Start(t testing.TB, nodes int, settings ...string) *Cluster {
 	t.Helper()
+	return start(t, nodes, settings, false)
+}
+
+// StartWithAccounting is like [Start], but also runs slurmdbd and MariaDB, which sacct needs.
+func StartWithAccounting(t testing.TB, nodes int, settings ...string) *Cluster {
+	t.Helper()
+	return start(t, nodes, append(settings, "AccountingStorageType=accounting_storage/slurmdbd", "AccountingStorageHost=127.0.0.1"), true)
+}
+
+func start(t testing.TB, nodes int, settings []string, accounting bool) *Cluster {
+	t.Helper()
 	reference.Interop(t)
 	if os.Getuid() != 0 {
 		t.Skip("requires root; not tested: Debian's Slurm")
 	}
 	reference.Install(t, "/usr/sbin/ip", "iproute2")
 	reference.Install(t, "/usr/sbin/slurmctld", "slurmctld", "slurmd", "slurm-client")
+	script := networkScript + startScript
+	if accounting {
+		reference.Install(t, "/usr/sbin/slurmdbd", "slurmdbd", "mariadb-server-core", "mariadb-client-core")
+		script = networkScript + accountingScript + startScript
+	}
 	state := t.TempDir()
 	c := &Cluster{Dir: t.TempDir(), t: t, conf: filepath.Join(state, "slurm.conf")}
 	if err := os.WriteFile(c.conf, []byte(config(state, nodes, settings)), 0o644); err != nil {
 		t.Fatal(err)
 	}
 
-	cmd := exec.Command("unshare", "--net", "--mount", "--uts", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c", startScript, "bash", strconv.Itoa(nodes))
+	cmd := exec.Command("unshare", "--net", "--mount", "--uts", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c", script, "bash", strconv.Itoa(nodes))
 	cmd.Dir, cmd.Env = state, []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "SLURM_CONF=" + c.conf}
 	stdin, _ := cmd.StdinPipe()
 	stdout, _ := cmd.StdoutPipe()
@@ -71,13 +87,29 @@ func Start(t testing.TB, nodes int, settings ...string) *Cluster {
 	return nil
 }
 
-// startScript is the first process of the namespaces. It exits when its stdin ends.
-const startScript = `
+// These scripts are concatenated, and form the first process of the namespaces. It exits when its stdin ends.
+const networkScript = `
 set -eu
 ip link set lo up
 ip address add 192.0.2.1/32 dev lo # Slurm resolves names with AI_ADDRCONFIG, which ignores 127.0.0.1
 hostname localhost
 mount -t tmpfs tmpfs /run
+`
+
+const accountingScript = `
+await() { until eval "$1"; do [ $SECONDS -lt 120 ] || { tail -n 20 *.log; exit 1; }; sleep 0.1; done; }
+mkdir /run/db
+mariadbd --no-defaults --datadir=/run/db --user=root --skip-grant-tables --bind-address=127.0.0.1 --socket=/run/db.sock &> mariadb.log &
+await '[ -S /run/db.sock ]'
+printf '%s\n' AuthType=auth/none DbdHost=localhost SlurmUser=root PidFile=/run/slurmdbd.pid \
+	StorageType=accounting_storage/mysql StorageHost=127.0.0.1 StorageUser=root > slurmdbd.conf
+chmod 600 slurmdbd.conf
+slurmdbd -D 2> slurmdbd.log &
+await '(: < /dev/tcp/127.0.0.1/6819) 2> /dev/null'
+disown -a
+`
+
+const startScript = `
 slurmctld -D 2> slurmctld.log &
 for n in $(seq $1); do slurmd -D -N node$n 2> node$n.log & done
 until [ "$(sinfo --noheader --format '%t %D' 2> sinfo.log)" = "idle $1" ]; do

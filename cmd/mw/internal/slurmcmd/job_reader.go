@@ -182,16 +182,33 @@ func (r *jobReader) rowsOf(t *target) ([]slurm.Job, error) {
 		return nil, nil
 	}
 	j := slurm.NewJob(&t.Task)
-	if j.State == slurm.Running || j.State == slurm.Completing {
-		if j.Start = t.start; j.Start.IsZero() && r.readsStarts && r.filter.Matches(j) {
-			d, err := r.q.Describe(r.ctx, t.ID, ops.Lookups{})
-			if d.Current != nil {
-				j.Start = d.Current.Assigned
-			}
-			return []slurm.Job{j}, err
+	if j.State != slurm.Running && j.State != slurm.Completing {
+		return []slurm.Job{j}, nil
+	}
+	var err error
+	if t.Spec.Nodes > 1 {
+		if j.OtherNodes, err = r.otherNodes(t.Task); err != nil {
+			return nil, err
 		}
 	}
-	return []slurm.Job{j}, nil
+	if j.Start = t.start; j.Start.IsZero() && r.readsStarts && r.filter.Matches(j) {
+		var d ops.Details
+		if d, err = r.q.Describe(r.ctx, t.ID, ops.Lookups{}); d.Current != nil {
+			j.Start = d.Current.Assigned
+		}
+	}
+	return []slurm.Job{j}, err
+}
+
+// otherNodes returns the workers that hold a part of a multi-node task, but do not run its command.
+func (r *jobReader) otherNodes(t ops.Task) (names []string, err error) {
+	workers, err := r.workers()
+	for _, w := range workers {
+		if w.Instance != t.Worker && slices.Contains(w.Tasks, t.ID) {
+			names = append(names, w.Name)
+		}
+	}
+	return names, err
 }
 
 // elementRows returns one row for each started element of an array, and one row for the others. It reads
