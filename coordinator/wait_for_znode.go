@@ -67,6 +67,37 @@ func (s *Session) AwaitGone(ctx context.Context, path string) error {
 	return fmt.Errorf("await %s: %w", path, s.life.cause(ctx))
 }
 
+// AwaitAnyChild blocks until a znode has a child or does not exist. Unlike [Session.FollowChildren], it
+// does not limit the rate of its reads, so it adds no latency. It can return early after a connection
+// loss, so callers must read the children. If ctx or the session ends first, the error wraps the cause.
+func (s *Session) AwaitAnyChild(ctx context.Context, path string) error {
+	if err := checkPath(path, false); err != nil {
+		return fmt.Errorf("await %s: %w", path, err)
+	}
+	for {
+		refreshed := s.tr.conns.refreshed()
+		c, fired, err := s.reader.watchChildren(ctx, path, noCreationWatch)
+		if err != nil || !c.Exists || len(c.Names) > 0 {
+			return err
+		}
+		resync, stop := s.feeds.resync.start(fired != nil)
+		select {
+		case <-fired:
+			if s.life.ctx.Err() == nil {
+				stop()
+				return nil
+			}
+		case <-refreshed:
+		case <-resync:
+		case <-ctx.Done():
+		case <-s.life.ctx.Done():
+		}
+		if stop(); ctx.Err() != nil || s.life.ctx.Err() != nil {
+			return fmt.Errorf("await %s: %w", path, s.life.cause(ctx))
+		}
+	}
+}
+
 // An awaiter waits for znodes to change. It prefers to use an "await", which is a protocol
 // extension of mw's server: the server holds a batch of reads until a condition is true, and then
 // replies. With other servers, the awaiter falls back to watches.

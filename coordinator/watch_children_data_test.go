@@ -340,6 +340,26 @@ func TestPushesAreDelayedAfterBurst(t *testing.T) {
 	})
 }
 
+func TestAwaitAnyChild(t *testing.T) {
+	v := newService(t)
+	s, other := v.connect(t), v.connect(t)
+	ctx := timeoutCtx(t, 10*time.Second)
+	must(t, s.AwaitAnyChild(ctx, "/tasks/x"))
+	create(t, other, "/tasks/x", coordinator.Persistent)
+	if err := s.AwaitAnyChild(timeoutCtx(t, 20*time.Millisecond), "/tasks/x"); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("AwaitAnyChild = %v, want DeadlineExceeded", err)
+	}
+	done := make(chan error)
+	go func() { done <- s.AwaitAnyChild(ctx, "/tasks/x") }()
+	create(t, other, "/tasks/x/y", coordinator.Persistent)
+	must(t, <-done)
+	go func() { done <- s.AwaitAnyChild(ctx, "/tasks/x/y") }()
+	must(t, s.Close())
+	if err := <-done; !errors.Is(err, coordinator.ErrClosed) {
+		t.Errorf("AwaitAnyChild = %v, want ErrClosed", err)
+	}
+}
+
 func TestAwait(t *testing.T) {
 	v := newService(t)
 	s, other := v.connect(t), v.connect(t)

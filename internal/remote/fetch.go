@@ -86,6 +86,13 @@ type changeWatcher struct {
 // watch follows the worker's list of assignments until ctx is done. It also follows the ranges with held
 // elements, because the report of an element does not change the list.
 func (c *changeWatcher) watch(ctx context.Context, w *Worker, jobs []*job) {
+	if len(jobs) == 0 && c.ranges == nil { // An idle worker must not wait for the rate limit of FollowChildren.
+		go func() {
+			_ = c.s.AwaitAnyChild(ctx, task.AssignmentsPath(w.instance)) // The next read reports the error.
+			wake(c.changed)
+		}()
+		return
+	}
 	if c.ranges == nil {
 		c.ranges = make(map[task.ID]bool)
 		go notify(c.changed, c.s.FollowChildren(ctx, task.AssignmentsPath(w.instance)))
@@ -101,10 +108,14 @@ func (c *changeWatcher) watch(ctx context.Context, w *Worker, jobs []*job) {
 func notify[T any](changed chan<- struct{}, values <-chan T) {
 	for ok := true; ok; {
 		_, ok = <-values
-		select {
-		case changed <- struct{}{}:
-		default:
-		}
+		wake(changed)
+	}
+}
+
+func wake(changed chan<- struct{}) {
+	select {
+	case changed <- struct{}{}:
+	default:
 	}
 }
 
