@@ -33,7 +33,7 @@ NO_GOROUTINES := boottime compat/api httpguard jobscript master/arrays master/bo
 	zkserver/ensemble/membership zkserver/ensemble/raftlog zkserver/serverlist zkserver/session zkserver/snapshot \
 	zkserver/storm/history zkserver/txn zkserver/wal zkserver/watch zkserver/wire zkserver/zoocfg
 
-.PHONY: help build install uninstall dist dist-test test long race lint test-python interop demo chaos deaths failover storm sim bench bench-queue bench-ensemble fuzz
+.PHONY: help build install uninstall dist dist-test test long race lint test-python interop demo chaos deaths failover storm sim bench bench-queue bench-python bench-ensemble fuzz
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
@@ -111,6 +111,9 @@ bench: build ## benchmark the queue against raw fork/exec, and the server agains
 bench-queue: build ## benchmark against NATS, asynq, beanstalkd, River and RabbitMQ (installed if missing); e.g. FLAGS='-queues mw,nats -rounds 1'
 	@[ -x /usr/share/zookeeper/bin/zkServer.sh ] || apt-get install -y --no-install-recommends zookeeper default-jre-headless || echo 'without Apache ZooKeeper'
 	cd bench/peers && go run . $(FLAGS)
+
+bench-python: build ## benchmark the Python package against Celery, RQ and Dask, which must be installed; e.g. FLAGS='map --rounds 1'
+	python3 bench/python/run.py $(or $(FLAGS),queue)
 
 bench-ensemble: build ## benchmark three servers against three Apache ZooKeeper servers, including leader failover
 	@[ -x /usr/share/zookeeper/bin/zkServer.sh ] || apt-get install -y --no-install-recommends zookeeper default-jre-headless

@@ -1,0 +1,6 @@
+import mwqueue as mw
+
+
+@mw.task
+def echo(n):
+    return n
