@@ -6,16 +6,20 @@ import http.client
 import http.server
 import json
 import multiprocessing
+import os
+import re
 import socket
+import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from datetime import timedelta
+from datetime import date, timedelta
 
 import pytest
 import tasks
-from support import PATIENCE, eventually, started
+from support import PATIENCE, eventually, run, started
 
 import mwqueue as mw
+from mwqueue.testing import find_mw
 
 
 def test_command(mw_client, tmp_path):
@@ -67,6 +71,18 @@ def test_secrets_are_delivered_and_masked(cluster):
     cluster.request("PUT", "/v1/secrets/db", {"value": "hunter22"})
     handle = tasks.reveal.options(secrets={"PASSWORD": "db"}, env={"COLOR": "red"}).submit()
     assert (handle.result(), handle.logs()) == (["22retnuh", "red"], "the secret is ***\n")
+
+
+def test_go_client_and_worker(cluster, mw_dev, tmp_path):
+    env = {**mw_dev.env, "PATH": os.defpath, "HOME": str(tmp_path)}
+    assert run(find_mw(), "submit", "--handler=tasks.add", '{"a": 40, "b": 2}', env=env).strip() == "42"
+    env = {"MW_SERVERS": re.search(r"MW_SERVERS=(\S+)", mw_dev.log())[1], "PATH": os.defpath, "HOME": str(tmp_path)}
+    with subprocess.Popen([find_mw(), "worker", "--queue=go", "--handler=cat=/bin/cat"], env=env) as worker:
+        try:
+            point = tasks.Point(1, date.min)
+            assert cluster.call("cat", point, returns=tasks.Point, queue="go").result() == point
+        finally:
+            worker.terminate()
 
 
 def test_schedules(cluster):

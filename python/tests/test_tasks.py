@@ -7,6 +7,7 @@ from datetime import date, datetime
 import pytest
 import tasks
 from support import started
+from tqdm import tqdm
 
 import mwqueue as mw
 
@@ -98,6 +99,16 @@ def test_map(anywhere):
     assert list(array) == array.result() == list(anywhere.attach_array(array.id)) == list(range(10, 210))
     assert list(tasks.add.map([1, 2], [10, 20])) == [11, 22]
     assert tasks.add.map([]).result() == []
+    limited = tasks.add.options(max_running=1)
+    assert limited.map([1, 2]).result() == [limited.submit(1).result(), 3]
+
+
+def test_tqdm_shows_the_total(cluster, capsys):
+    assert list(tqdm(tasks.add.map(range(3)))) == [1, 2, 3]
+    with mw.Executor() as pool:
+        assert list(tqdm(pool.map(abs, [-1, -2]))) == [1, 2]
+    bars = capsys.readouterr().err
+    assert "3/3" in bars and "2/2" in bars
 
 
 def test_map_errors(anywhere):

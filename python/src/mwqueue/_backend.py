@@ -26,6 +26,12 @@ class Backend(Protocol):
     def submit(self, requests: Sequence[Document]) -> list[Future[Document]]:
         """Submit tasks. Each future receives a reference once its task is stored."""
 
+    def submit_one(self, request: Document) -> Document:
+        """Submit a task, and return its reference."""
+
+    def wait(self, ref: Document, timeout: float | None) -> Document:
+        """Return a task's outcome, or raise `TimeoutError`."""
+
     def submit_workflow(self, request: Document) -> Document:
         """Submit a workflow, and return its `id` and the references of its `tasks`."""
 
@@ -49,6 +55,11 @@ def _with_key(request: Document) -> Document:
     return {**request, "key": "py-" + os.urandom(12).hex()}
 
 
+def _submission(request: Document) -> Submission:
+    # The API accepts an array only alone. A unique key does not make the bisection of a batch safe.
+    return Submission(encode(_with_key(request)).encode(), alone="values" in request or "unique" in request)
+
+
 class HTTPBackend:
     """The backend for a cluster."""
 
@@ -62,12 +73,15 @@ class HTTPBackend:
         self._submitter, self._watcher = Submitter(self.http), Watcher(self.http)
 
     def submit(self, requests: Sequence[Document]) -> list[Future[Document]]:
-        submissions = [
-            Submission(encode(_with_key(each)).encode(), alone="values" in each or "unique" in each)
-            for each in requests
-        ]
+        submissions = [_submission(request) for request in requests]
         self._submitter.add(submissions)
         return [submission.future for submission in submissions]
+
+    def submit_one(self, request: Document) -> Document:
+        return self._submitter.send(_submission(request))
+
+    def wait(self, ref: Document, timeout: float | None) -> Document:
+        return self._watcher.wait(ref, timeout)
 
     def submit_workflow(self, request: Document) -> Document:
         return self.http.call("POST", "/workflows", encode(_with_key(request)).encode())

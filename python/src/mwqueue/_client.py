@@ -77,7 +77,7 @@ class Client:
         return Schedules(self._backend.http)
 
     def _submit(self, request: Document, decoder: Decoder[T]) -> Handle[T]:
-        return self._handle(self._backend.submit([request])[0].result(), decoder)
+        return self._handle(self._backend.submit_one(request), decoder)
 
     async def _asubmit(self, request: Document, decoder: Decoder[T]) -> Handle[T]:
         return self._handle(await asyncio.wrap_future(self._backend.submit([request])[0]), decoder)
@@ -86,7 +86,7 @@ class Client:
         return Handle(self._backend, ref, decoder, ref.get("outcome"))  # Only the inline mode sets the outcome.
 
     def _submit_array(self, request: Document, values: list[Any], decoder: Decoder[T]) -> ArrayHandle[T]:
-        ref = self._backend.submit([{**request, "values": values}])[0].result() if values else {"id": ""}
+        ref = self._backend.submit_one({**request, "values": values}) if values else {"id": ""}
         return ArrayHandle(self._backend, ref, decoder, None if "unique" in request and values else len(values))
 
     def command(self, command: Command, **options: Unpack[CommandOptions]) -> Handle[str]:

@@ -127,6 +127,9 @@ class Executor(concurrent.futures.Executor):
     The options apply to each task. Workers need the same minor version of Python. A future raises
     the function's own exception, with the remote traceback as its cause. `Future.cancel` also stops
     a running call, and `Future.running` is always false.
+
+    Calls are submitted in the background, so use the executor in a `with` block. Leaving the block
+    waits for the calls, or cancels them after Ctrl-C.
     """
 
     def __init__(self, *, client: Client | None = None, **options: Unpack[Options]) -> None:
@@ -171,6 +174,9 @@ class Executor(concurrent.futures.Executor):
         if wait:
             concurrent.futures.wait(unfinished)
             self._resolver.join()
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        self.shutdown(cancel_futures=isinstance(error, KeyboardInterrupt))
 
     def _submit(self, payloads: list[dict[str, str]]) -> list[_RemoteFuture[Any]]:
         with self._lock:

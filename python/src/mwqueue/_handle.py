@@ -80,7 +80,7 @@ class Handle(Generic[R]):
             self.done()
         elif self._outcome is None:
             with contextlib.suppress(TimeoutError):
-                self._outcome = self._backend.watch([self._ref])[0].result(timeout)
+                self._outcome = self._backend.wait(self._ref, timeout)
         if self._outcome is None:
             raise TimeoutError(f'{self.id} has not finished after {timeout} s; see "mw status {self.id}"')
         return self._outcome

@@ -40,6 +40,12 @@ class _InlineBackend:
     def submit(self, requests: Sequence[Document]) -> list[Future[Document]]:
         return [_resolved(self._run_once(json.loads(encode(request)))) for request in requests]
 
+    def submit_one(self, request: Document) -> Document:
+        return self.submit([request])[0].result()
+
+    def wait(self, ref: Document, timeout: float | None) -> Document:
+        return self.watch([ref])[0].result()
+
     def submit_workflow(self, request: Document) -> Document:
         steps: dict[str, Document] = {}
         for name, step in json.loads(encode(request["tasks"])).items():  # Dependencies come first.

@@ -33,6 +33,18 @@ class Submitter:
         self._changed = threading.Condition(threading.Lock())
         self._queue: deque[Submission] = deque()
         self._has_thread = False
+        self._sending = threading.Lock()
+
+    def send(self, submission: Submission) -> Document:
+        """Submit a task and wait. If nothing is in flight, the calling thread sends the request itself."""
+        if not self._queue and self._sending.acquire(blocking=False):
+            try:
+                self._send([submission])
+            finally:
+                self._sending.release()
+        else:
+            self.add([submission])
+        return submission.future.result()
 
     def add(self, submissions: Sequence[Submission]) -> None:
         """Queue requests. A request whose future is cancelled in time is not sent."""
@@ -44,10 +56,11 @@ class Submitter:
             self._changed.notify()
 
     def _run(self) -> None:
-        while batch := self._take():
-            batch = [each for each in batch if each.future.set_running_or_notify_cancel()]
+        while self._await_work():
             try:
-                self._send(batch)
+                with self._sending:
+                    batch = [each for each in self._take() if each.future.set_running_or_notify_cancel()]
+                    self._send(batch)
             except Exception as error:
                 # The queued requests have waited through the same outage.
                 with self._changed:
@@ -56,11 +69,13 @@ class Submitter:
                     if not each.future.done():
                         each.future.set_exception(error)
 
+    def _await_work(self) -> bool:
+        with self._changed:
+            self._has_thread = bool(self._changed.wait_for(lambda: self._queue, _IDLE_SECONDS))
+            return self._has_thread
+
     def _take(self) -> list[Submission]:
         with self._changed:
-            if not self._changed.wait_for(lambda: self._queue, _IDLE_SECONDS):
-                self._has_thread = False
-                return []
             batch = [self._queue.popleft()]
             size = len(batch[0].body)
             while self._queue and not batch[0].alone and not self._queue[0].alone and len(batch) < _MAX_TASKS:

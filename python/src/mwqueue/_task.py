@@ -77,7 +77,8 @@ class Task(Generic[P, R]):
 
     def prepare(self, /, *args: P.args, **kwargs: P.kwargs) -> Call[R]:
         """Bind the arguments without submitting, for `submit_all` or a schedule."""
-        return Call({**self._fields, "run": self._signature.to_payload(args, kwargs)}, self._decoder)
+        fields = {name: value for name, value in self._fields.items() if name not in ("jobs", "max-fails")}
+        return Call({**fields, "run": self._signature.to_payload(args, kwargs)}, self._decoder)
 
     def submit(self, /, *args: P.args, **kwargs: P.kwargs) -> Handle[R]:
         """Submit a call. When this method returns, the task is stored durably."""

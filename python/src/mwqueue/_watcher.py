@@ -45,6 +45,7 @@ class Watcher:
         self._pending: dict[_Key, Future[Document]] = {}  # the tasks that are in no stream
         self._streams: set[_Stream] = set()
         self._threads = 0
+        self._direct = threading.Lock()
         self._warnings: set[str] = set()
 
     def watch(self, refs: Sequence[Document]) -> list[Future[Document]]:
@@ -59,6 +60,21 @@ class Watcher:
                 futures.append(self._futures[key])
             self._wake()
         return futures
+
+    def wait(self, ref: Document, timeout: float | None) -> Document:
+        """Wait for one task, or raise `TimeoutError`."""
+        started, key = time.monotonic(), (ref["id"], ref.get("stamp", ""))
+        # Short tasks have a lower latency if the calling thread waits for them itself.
+        if (timeout is None or timeout > 5) and key not in self._futures and self._direct.acquire(blocking=False):
+            body = {"refs": [{"id": key[0], "stamp": key[1]}], "wait": 1}
+            try:
+                with contextlib.suppress(Interrupted), self._transport.open("POST", "/tasks/wait", body, 2) as response:
+                    for frame in list(response.frames()):
+                        if outcome := frame.get("item", {}).get("outcome"):
+                            return dict(outcome)
+            finally:
+                self._direct.release()
+        return self.watch([ref])[0].result(None if timeout is None else timeout - (time.monotonic() - started))
 
     def _wake(self) -> None:
         if self._pending and self._threads == len(self._streams):

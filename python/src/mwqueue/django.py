@@ -62,7 +62,7 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
     def validate_task(self, task: Task) -> None:
         """Validate a task, and register it for workers. Django calls this method for every new task."""
         super().validate_task(task)
-        handlers[task.module_path] = Handler(functools.partial(_run, task), origin=task.module_path)
+        handlers.setdefault(task.module_path, Handler(functools.partial(_run, task), origin=task.module_path))
 
     def enqueue(self, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]) -> TaskResult:
         """Store a task durably. It does not wait for the current database transaction."""

@@ -22,6 +22,8 @@ _PREFETCH = 500  # The master decides how many jobs the worker gets beyond its s
 _FETCH_WAIT = 20
 _MAX_REPORTS = 5000
 _MAX_REPORT_BYTES = 4 << 20
+_MAX_FETCH_BYTES = 64 << 10  # Larger results can be rejected, so they do not travel in a fetch.
+_LINGER, _BACKLOG_LINGER = 0.003, 0.02
 _PROGRESS_INTERVAL = 0.2
 
 
@@ -96,7 +98,9 @@ class Lease:
         self._stopping: set[str] = set()
         self._reports: list[Document] = []
         self._has_reports, self._has_news, self._is_idle = asyncio.Event(), asyncio.Event(), asyncio.Event()
-        self._draining = False
+        self._in_fetch: list[Document] = []  # the reports in the current fetch
+        self._all_finished = asyncio.Event()
+        self._draining = self._lingering = False
         self._deadline: asyncio.TimerHandle | None = None
 
     async def run(self, shutdown: asyncio.Event) -> None:
@@ -126,7 +130,10 @@ class Lease:
             self._release(report["id"])
         elif report["id"] in self._held:
             self._reports.append(report)
-            self._has_reports.set()
+            if not self._lingering:
+                self._has_reports.set()
+            elif self._pool.is_idle:
+                self._all_finished.set()
 
     def send_heartbeat_soon(self) -> None:
         """Publish new progress."""
@@ -143,6 +150,8 @@ class Lease:
         self._draining = True
         self._has_news.set()
         self._pool.return_queued()
+        for report in self._in_fetch:  # A waiting fetch acknowledges its reports too late.
+            self.report(report)
         while self._held:
             self._is_idle.clear()
             await self._is_idle.wait()
@@ -176,38 +185,66 @@ class Lease:
 
     async def _fetches(self, caller: Caller) -> None:
         def body() -> Document:
-            room = 0 if self._draining else max(0, self._slots + _PREFETCH - len(self._held))
-            return {"held": list(self._held), "stopping": list(self._stopping), "max": room, "wait": _FETCH_WAIT}
+            held = self._held.difference(report["id"] for report in self._in_fetch)
+            room = 0 if self._draining else max(0, self._slots + _PREFETCH - len(held))
+            fields = {"held": list(held), "stopping": list(self._stopping), "reports": self._in_fetch}
+            return {**fields, "max": room, "wait": 0 if is_busy else _FETCH_WAIT}
 
         while True:
+            self._in_fetch = [] if self._draining else self._take_reports(_MAX_FETCH_BYTES)
+            # A worker with a backlog of short jobs polls, so that its reports can travel in the fetches.
+            self._lingering = is_busy = bool(self._in_fetch) and not self._reports and self._pool.has_backlog
+            if self._reports:
+                self._has_reports.set()
             fetched = await caller.call("POST", self._path + "/fetch", body, _FETCH_WAIT + 10)
-            for stop in fetched["stop"]:
-                if stop["id"] in self._held:
-                    self._stopping.add(stop["id"])
-                    self._pool.stop(stop["id"], stop["reason"])
-            jobs = [job for job in fetched["jobs"] if job["id"] not in self._held]
-            self._held.update(job["id"] for job in jobs)
-            if self._draining:
-                for job in jobs:
-                    self.report({"id": job["id"], "outcome": "returned"})
-            else:
-                self._pool.add(jobs)
+            for report in self._in_fetch:
+                self._release(report["id"])
+            self._in_fetch = []
+            self._accept(fetched)
+            if (fetched["jobs"] or is_busy) and not self._pool.is_idle:
+                await self._linger()
+
+    def _accept(self, fetched: Document) -> None:
+        for stop in fetched["stop"]:
+            if stop["id"] in self._held:
+                self._stopping.add(stop["id"])
+                self._pool.stop(stop["id"], stop["reason"])
+        jobs = [job for job in fetched["jobs"] if job["id"] not in self._held]
+        self._held.update(job["id"] for job in jobs)
+        if self._draining:
+            for job in jobs:
+                self.report({"id": job["id"], "outcome": "returned"})
+        else:
+            self._pool.add(jobs)
+
+    async def _linger(self) -> None:
+        """Give short jobs time to finish. Their reports then travel in the next fetch, which saves two requests."""
+        self._lingering = True
+        self._all_finished.clear()
+        delay = _BACKLOG_LINGER if self._pool.has_backlog else _LINGER
+        timer = asyncio.get_running_loop().call_later(delay, self._all_finished.set)
+        await self._all_finished.wait()
+        timer.cancel()
+
+    def _take_reports(self, max_bytes: int) -> list[Document]:
+        count = size = 0
+        for report in self._reports[:_MAX_REPORTS]:
+            size += sum(len(value) for value in report.values() if isinstance(value, str))
+            if size > max_bytes:
+                break
+            count += 1
+        batch, self._reports = self._reports[:count], self._reports[count:]
+        return batch
 
     async def _send_reports(self, caller: Caller) -> None:
         while True:
             await self._has_reports.wait()
-            count = size = 0
-            for report in self._reports[:_MAX_REPORTS]:
-                size += sum(len(value) for value in report.values() if isinstance(value, str))
-                if count and size > _MAX_REPORT_BYTES:
-                    break
-                count += 1
-            batch, self._reports = self._reports[:count], self._reports[count:]
-            if not self._reports:
-                self._has_reports.clear()
-            await self._deliver(caller, batch)
-            for report in batch:
-                self._release(report["id"])
+            self._has_reports.clear()
+            while self._reports and not self._lingering:
+                batch = self._take_reports(_MAX_REPORT_BYTES) or [self._reports.pop(0)]
+                await self._deliver(caller, batch)
+                for report in batch:
+                    self._release(report["id"])
 
     async def _deliver(self, caller: Caller, batch: list[Document]) -> None:
         try:

@@ -59,6 +59,16 @@ class Pool:
         self._handlers: asyncio.Future[list[str]] = self._loop.create_future()
         self.progress: dict[str, Document] = {}
 
+    @property
+    def is_idle(self) -> bool:
+        """Whether no job is running or queued."""
+        return not self._jobs
+
+    @property
+    def has_backlog(self) -> bool:
+        """Whether jobs are waiting for a slot."""
+        return bool(self._queued)
+
     async def start(self) -> list[str]:
         """Start the children, and return the names of their handlers once all of them are ready."""
         for _ in range(self._settings.concurrency if self._is_serial else 1):
