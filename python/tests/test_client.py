@@ -116,14 +116,16 @@ def test_same_key_twice_in_one_batch(cluster, queue):
     assert first.id == second.id
 
 
-def test_oversized_arguments_fail_without_retries(cluster):
-    with pytest.raises(mw.APIError) as caught:
-        tasks.echo.submit("x" * (65 << 20))
-    assert caught.value.status in (400, 413, 422)
+def test_oversized_arguments_fail_without_retries(mw_client):
+    with pytest.raises(ValueError, match="limit of 64 MiB"):
+        tasks.echo.submit("x" * (64 << 20))
+    with pytest.raises(mw.APIError) as caught:  # The master responds before it has read the body.
+        mw_client.request("POST", "/v1/tokens", {"name": "x" * (8 << 20)})
+    assert caught.value.code == "too_large"
 
 
 def test_large_values(cluster):
-    large = "x" * (2 << 20)
+    large = "x" * 2_000_000
     assert tasks.echo.submit(large).result() == asyncio.run(tasks.echo.submit(large).aresult()) == large
     assert list(tasks.text.map([100_000, 1])) == ["x" * 100_000, "x"]
     flow = mw.Workflow()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import time
 from collections.abc import AsyncIterator, Generator
 from typing import TypeVar
@@ -9,12 +10,14 @@ from typing import TypeVar
 from ._aio import iterate
 from ._backend import Backend
 from ._codec import wire_bytes
-from ._errors import ResultError, TaskError
+from ._errors import APIError, ResultError, TaskError
 from ._handle import Decoder, Handle, Progress
 from ._http import Document
 from ._outcome import task_error
 
 R = TypeVar("R", covariant=True)
+
+_MAX_STDERR = 16 << 10
 
 
 class ArrayHandle(Handle[list[R]]):
@@ -99,4 +102,10 @@ class ArrayHandle(Handle[list[R]]):
             return {}
         found = self._backend.http.call("POST", self._path("/elements/lookup"), {"select": [row["element"]]})
         record: Document = found["elements"][0].get("record", {})
+        if record.get("stderr_bytes") and "stderr" not in record:  # The output is in the blob store.
+            with contextlib.suppress(APIError):
+                output = self._backend.http.read(
+                    "GET", self._path("/output", f"&element={row['element']}&stream=stderr")
+                )
+                record["stderr"] = output[-_MAX_STDERR:].decode(errors="replace")
         return record

@@ -15,6 +15,8 @@ from ._http import Document, Transport
 from ._submitter import Submission, Submitter
 from ._watcher import Watcher
 
+_MAX_REQUEST = 64 << 20
+
 
 class Backend(Protocol):
     """A cluster, or the inline mode. A reference (ref) is a document with a task's `id` and `stamp`."""
@@ -56,8 +58,11 @@ def _with_key(request: Document) -> Document:
 
 
 def _submission(request: Document) -> Submission:
+    body = encode(_with_key(request)).encode()
+    if len(body) > _MAX_REQUEST:
+        raise ValueError(f"the arguments have {len(body)} bytes, over the limit of 64 MiB; pass their location instead")
     # The API accepts an array only alone. A unique key does not make the bisection of a batch safe.
-    return Submission(encode(_with_key(request)).encode(), alone="values" in request or "unique" in request)
+    return Submission(body, alone="values" in request or "unique" in request)
 
 
 class HTTPBackend:

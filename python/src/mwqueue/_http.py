@@ -25,6 +25,7 @@ Document = dict[str, Any]
 _CONNECT_TIMEOUT = 3.0
 _READ_TIMEOUT = 35.0  # An idle stream has an empty line every 10 seconds.
 _FIRST_CONTACT = 3.0  # An address that has never responded is probably wrong, so retries end early.
+_MIN_BYTES_PER_SECOND = 100_000  # A large request gets more time.
 _MAX_IDLE = 32
 _NETWORK_ERRORS = (OSError, http.client.HTTPException)
 
@@ -193,7 +194,7 @@ class Transport:
                 connection.connect()
             if abort and abort.attach(connection.sock):
                 raise ConnectionAbortedError
-            connection.sock.settimeout(timeout)
+            connection.sock.settimeout(timeout + len(data or b"") / _MIN_BYTES_PER_SECOND)
             # A master that rejects a large body closes the connection, but its response is readable.
             with contextlib.suppress(BrokenPipeError, ConnectionResetError):
                 connection.request(method, f"{self.masters[master].path}/v1{path}", data, self._headers)

@@ -40,7 +40,8 @@ def task_error(task_id: str, state: str, attempt: Document, message: str = "") -
     error = _CLASSES.get(state, TaskFailed)(cause if cause.startswith(task_id) else summary)
     error.task_id, error.state, error.remote_message = task_id, state, cause
     match = _ERROR.fullmatch(cause)
-    if match and (_SEPARATOR in stderr or match[1] in stderr):
+    # If the output is gone, the capital letter distinguishes a class from the start of a Go error.
+    if match and (_SEPARATOR in stderr or match[1].rpartition(".")[2][:1].isupper()):
         error.remote_type, error.remote_message = match.groups()
         error.remote_traceback = stderr = stderr.rpartition(_SEPARATOR)[2]
     if stderr:
