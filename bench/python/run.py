@@ -53,9 +53,15 @@ def measure_queue(system, flags):
         yield "Tasks per second, submitted individually", flags.tasks / timed(submit_and_collect, flags.tasks)
         yield "CPU time per task, all processes, ms", (cpu_seconds(system) - cpu) / flags.tasks * 1000
     yield "Tasks per second, submitted as one batch", flags.tasks / timed(system.batch, flags.tasks)
-    latencies = [timed(lambda values: [system.call(values[0])], 1) * 1000 for _ in range(flags.calls)]
-    yield "Latency on an idle queue, p50, ms", statistics.median(latencies)
-    yield "Latency on an idle queue, p99, ms", statistics.quantiles(latencies, n=100)[98]
+
+
+def measure_latency(running, calls):
+    """Return each system's samples. Short turns expose all systems to the same background noise."""
+    samples = {name: [] for name in running}
+    for _ in range(max(1, calls // 10)):
+        for name, system in running.items():
+            samples[name] += [timed(lambda v, system=system: [system.call(v[0])], 1) * 1000 for _ in range(10)]
+    return samples
 
 
 def measure_map(system, flags):
@@ -73,7 +79,7 @@ def main():
     parser.add_argument("--slots", type=int, default=4, help="worker processes")
     parser.add_argument("--clients", type=int, default=16, help="threads that submit")
     parser.add_argument("--tasks", type=int, default=2000, help="tasks per measurement")
-    parser.add_argument("--calls", type=int, default=200, help="latency samples per round")
+    parser.add_argument("--calls", type=int, default=500, help="latency samples")
     parser.add_argument("--items", type=int, default=100_000, help="items of the chunked map")
     parser.add_argument("--rounds", type=int, default=3)
     flags = parser.parse_args()
@@ -91,6 +97,9 @@ def main():
                 for title, value in (measure_queue if is_queue else measure_map)(system, flags):
                     rows[title][name].append(value)
                     print(f"{name}: {title}: {value:,.2f}", flush=True)
+        for name, samples in measure_latency(running, flags.calls).items() if is_queue else ():
+            rows["Latency on an idle queue, p50, ms"][name] = samples
+            rows["Latency on an idle queue, p99, ms"][name] = statistics.quantiles(samples, n=100)[98:]
         print("\n| Median |", " | ".join(names), "|\n" + "|---" * (len(names) + 1) + "|")
         for title, row in rows.items():
             print(
