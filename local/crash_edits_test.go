@@ -4,12 +4,34 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
+	"testing"
 	"time"
 
 	"github.com/mwqueue/mw/internal/keylimit"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
+
+// TestLongCrashAtEveryWrite injects a fault at the first write of each kind, which usually belongs to an early
+// step. This test runs single steps, so that the faults hit the transactions of those steps.
+func TestLongCrashAtEveryWriteOfOneStep(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs about 10 scenarios; not tested: crashes and pauses during edits and debounce")
+	}
+	for _, step := range []scenarioStep{{"edit", editWaitingTask}, {"debounce", replaceWaitingTask}} {
+		for i, write := range runSteps(t, []scenarioStep{step}, nil) {
+			isOfStep := strings.Contains(write, " /tasks/") || strings.HasPrefix(write, "client: ") && strings.Contains(write, " /keys/")
+			for j := range 4 {
+				if !isOfStep || strings.HasPrefix(write, "worker: ") || !*crashAll && i%4 != j {
+					continue
+				}
+				f := fault{write, j&1 != 0, j&2 != 0}
+				t.Run(fmt.Sprint(step.name, ": ", f), func(t *testing.T) { runSteps(t, []scenarioStep{step}, []fault{f}) })
+			}
+		}
+	}
+}
 
 // editWaitingTask submits a task that can only run if an edit takes effect.
 func editWaitingTask(ctx context.Context, _ *scenario, c *submit.Client) error {

@@ -120,6 +120,19 @@ type scenario struct {
 
 // runScenario runs all steps with the given faults, and returns the kinds of writes that occurred.
 func runScenario(t *testing.T, faults []fault) (writes []string) {
+	// The blob store's step is independent of the others. To save time, only the step that can
+	// reach the first fault runs.
+	steps := append(slices.Clip(scenarioSteps), scenarioStep{"the blob store is used", useBlobStore})
+	if len(faults) > 0 && strings.Contains(faults[0].write, " /blobstore") {
+		steps = steps[len(scenarioSteps):]
+	} else if len(faults) > 0 {
+		steps = scenarioSteps
+	}
+	return runSteps(t, steps, faults)
+}
+
+// runSteps is like runScenario for the given steps.
+func runSteps(t *testing.T, steps []scenarioStep, faults []fault) (writes []string) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &scenario{t: t, server: zktest.NewServer(t, zktest.InMemory), faults: faults, writes: make(map[string]bool)}
 		ctx, shutdown := context.WithCancel(t.Context())
@@ -140,14 +153,8 @@ func runScenario(t *testing.T, faults []fault) (writes []string) {
 		if err := d.shell.AwaitExists(ctx, task.KeysPath); err != nil {
 			t.Fatal(err)
 		}
-		// The blob store's step is independent of the others. To save time, only the step that can
-		// reach the first fault runs.
-		atStore := len(faults) > 0 && strings.Contains(faults[0].write, " /blobstore")
-		for i := 0; i < len(scenarioSteps) && !atStore; i++ {
-			d.client(ctx, scenarioSteps[i].name, scenarioSteps[i].do)
-		}
-		if atStore || len(faults) == 0 {
-			d.client(ctx, "the blob store is used", useBlobStore)
+		for _, step := range steps {
+			d.client(ctx, step.name, step.do)
 		}
 		d.shell.Close()
 		shutdown()

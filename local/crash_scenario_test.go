@@ -19,12 +19,14 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// scenarioSteps are the client operations of the scenario, in order. Each step is safe to repeat
-// after a crash.
-var scenarioSteps = []struct {
+type scenarioStep struct {
 	name string
 	do   func(context.Context, *scenario, *submit.Client) error
-}{
+}
+
+// scenarioSteps are the client operations of the scenario, in order. Each step is safe to repeat
+// after a crash.
+var scenarioSteps = []scenarioStep{
 	{"a task is done", func(ctx context.Context, _ *scenario, c *submit.Client) error {
 		return submitAndExpect(ctx, c, task.Spec{Handler: "succeed"}, task.StatusDone)
 	}},
