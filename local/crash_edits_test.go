@@ -17,9 +17,9 @@ import (
 // step. This test runs single steps, so that the faults hit the transactions of those steps.
 func TestLongCrashAtEveryWriteOfOneStep(t *testing.T) {
 	if testing.Short() {
-		t.Skip("runs about 10 scenarios; not tested: crashes and pauses during edits and debounce")
+		t.Skip("runs about 20 scenarios; not tested: crashes and pauses during edits, debounce and resume")
 	}
-	for _, step := range []scenarioStep{{"edit", editWaitingTask}, {"debounce", replaceWaitingTask}} {
+	for _, step := range []scenarioStep{{"edit", editWaitingTask}, {"debounce", replaceWaitingTask}, {"resume", resumeWorkflow}} {
 		for i, write := range runSteps(t, []scenarioStep{step}, nil) {
 			isOfStep := strings.Contains(write, " /tasks/") || strings.HasPrefix(write, "client: ") && strings.Contains(write, " /keys/")
 			for j := range 4 {

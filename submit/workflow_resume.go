@@ -103,7 +103,7 @@ func (r *rerun) findRun(ctx context.Context, id task.ID) ([]Task, error) {
 		return nil, fmt.Errorf("submit: %s: %w", id, err)
 	}
 	if i := slices.IndexFunc(family, func(run retries.Run) bool { return run.Status == "" }); i >= 0 {
-		return nil, conflictError(fmt.Sprintf("%s has not ended", family[i].ID))
+		return nil, r.c.unfinishedRunError(ctx, family[i].ID)
 	}
 	if !r.all {
 		slices.Reverse(family)
@@ -128,6 +128,15 @@ func (r *rerun) findRun(ctx context.Context, id task.ID) ([]Task, error) {
 		}
 	}
 	return nil, fmt.Errorf("%s %w: its steps were never submitted or are no longer stored; submit its file again", id, ErrNotAgain)
+}
+
+// unfinishedRunError explains why an unfinished run blocks a new run. A client that was killed can leave
+// a run without steps, which would block new runs until it expires.
+func (c *Client) unfinishedRunError(ctx context.Context, id task.ID) error {
+	if steps, err := c.Steps(ctx, id); err == nil && len(steps) == 0 {
+		return conflictError(fmt.Sprintf(`%s has not ended, and has no steps yet; if its submit was interrupted, run "mw cancel %s" first`, id, id.Short()))
+	}
+	return conflictError(fmt.Sprintf("%s has not ended", id))
 }
 
 // build sorts the steps into r.plan and r.reused.
