@@ -30,7 +30,8 @@ var directScripts = map[string]string{
 	"access": administers, "backup": administers, "certificate_expiry": administers, "doctor": administers, "ensemble": administers,
 	"restore": administers, "server": administers, "status_servers": administers, "tls": administers, "bench_ensemble": administers,
 	"chroot": connects, "lock": connects, "no_server": connects, "zk": connects,
-	"help": noQueue, "install": noQueue, "pid1": noQueue, "startup_allocations": noQueue, "usage": noQueue,
+	"owners": "it tests claimed owners and tasks without an owner, which only direct clients have",
+	"help":   noQueue, "install": noQueue, "pid1": noQueue, "startup_allocations": noQueue, "usage": noQueue,
 	"api": usesAPI, "remote_worker": usesAPI, "secrets": usesAPI,
 }
 

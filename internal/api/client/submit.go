@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/google/uuid"
@@ -151,11 +152,7 @@ func (c *Client) SubmitMany(ctx context.Context, specs []task.Spec) ([]ops.Ref, 
 			}
 		}
 		batch := specs[first:end]
-		in := api.Submission[api.Specs]{Key: newKey(), Body: api.Specs{Specs: batch}}
-		refs, err := c.submit(ctx, cmp.Or(batch[0].Key, in.Key), slices.ContainsFunc(batch, keyExpires), func(ctx context.Context, base string) ([]ops.Ref, error) {
-			out, err := callOnce(ctx, c, base, api.SubmitSpecs, in)
-			return out.Tasks, err
-		})
+		refs, err := c.submitBatch(ctx, batch)
 		for i, ref := range refs[:min(len(refs), len(batch))] {
 			all[first+i] = claim(ref, batch[i].Key)
 		}
@@ -164,6 +161,45 @@ func (c *Client) SubmitMany(ctx context.Context, specs []task.Spec) ([]ops.Ref, 
 		}
 	}
 	return all, nil
+}
+
+// submitBatch submits specs in one request. If none has a key and they do not fit within a limit on waiting
+// tasks, it submits as many as fit, like a direct client.
+func (c *Client) submitBatch(ctx context.Context, specs []task.Spec) ([]ops.Ref, error) {
+	key := newKey()
+	if slices.ContainsFunc(specs, func(s task.Spec) bool { return s.Key != "" }) {
+		return c.submitSpecs(ctx, key, specs)
+	}
+	specs = slices.Clone(specs)
+	for i := range specs { // Each task keeps its key in every request, so a delayed request cannot repeat it.
+		if specs[i].Key = key; i > 0 {
+			specs[i].Key += "/" + strconv.Itoa(i)
+		}
+	}
+	var created []ops.Ref
+	for size := len(specs); len(specs) > 0; {
+		batch := specs[:min(size, len(specs))]
+		refs, err := c.submitSpecs(ctx, key, batch)
+		if err != nil && (len(batch) == 1 || !errors.Is(err, submit.ErrFull)) {
+			return append(created, refs...), err
+		}
+		if n := slices.IndexFunc(refs, func(r ops.Ref) bool { return r.ID == "" }); n >= 0 {
+			refs = refs[:n]
+		}
+		if err != nil {
+			size = max(1, (len(batch)-len(refs))/2)
+		}
+		created, specs = append(created, refs...), specs[len(refs):]
+	}
+	return created, nil
+}
+
+func (c *Client) submitSpecs(ctx context.Context, key string, specs []task.Spec) ([]ops.Ref, error) {
+	in := api.Submission[api.Specs]{Key: key, Body: api.Specs{Specs: specs}}
+	return c.submit(ctx, cmp.Or(specs[0].Key, key), slices.ContainsFunc(specs, keyExpires), func(ctx context.Context, base string) ([]ops.Ref, error) {
+		out, err := callOnce(ctx, c, base, api.SubmitSpecs, in)
+		return out.Tasks, err
+	})
 }
 
 // awaitOutcome waits for the outcome of an interrupted submit, for callers that cannot resolve an
