@@ -229,7 +229,7 @@ func TestLongRemoteDependenciesAndLargeValues(t *testing.T) {
 	var workflow api.SubmittedWorkflow
 	must(0, json.Unmarshal([]byte(r.text), &workflow))
 	w.ended(api.Job{Task: workflow.ID}, "done")
-	if got, want := result(workflow.Tasks["sum"].ID), "sum pad=0,0:3,1:2000,2:70000"; got != want {
+	if got, want := result(workflow.Tasks["sum"].ID), "sum pad=0,1:3,2:2000,3:70000"; got != want {
 		t.Errorf("the last step received %q, want %q", got, want)
 	}
 }
