@@ -92,6 +92,8 @@ class Submitter:
             refs = self._transport.call("POST", "/tasks", b"[%b]" % b",".join(each.body for each in batch))["tasks"]
         except APIError as error:
             if len(batch) == 1:
+                if error.code == "too_large":
+                    error.args = (f"{error}; pass smaller arguments, or give the cluster a blob store",)
                 batch[0].future.set_exception(error)
                 return
             # Bisect, so that only the invalid request fails. Idempotency keys prevent duplicates.
