@@ -63,6 +63,7 @@ type Job struct {
 	isSbatch    bool // the job is submitted by sbatch, and not by "mw submit --script"
 	pbs, lsf    bool // the script expects the variables of these schedulers
 	umask       string
+	startMail   string // the recipient of a mail at the start of the job, if any
 }
 
 // A jobBuilder accumulates a Job from directives. Later directives override earlier ones.
@@ -81,7 +82,7 @@ type jobBuilder struct {
 	features                         string
 	include, exclude                 []string
 	mailTo, pbsJoin                  string
-	mailDone, mailFail               bool
+	mailBegin, mailDone, mailFail    bool
 	memoryLine, processLine          int
 	gpuLine, mailLine, placementLine int
 }
@@ -98,7 +99,7 @@ func (s Script) Slurm(caller Caller) (*Job, error) {
 // translate applies the script's directives, and then the given options.
 func (s Script) translate(j *jobBuilder, overrides []string) (*Job, error) {
 	j.Unsaid, j.Options, j.umask = true, make(map[string]string), j.caller.Umask
-	lines := append(slices.Clone(s.Sbatch), Line{Words: overrides})
+	lines := append(joinValues(s.Sbatch), Line{Words: overrides})
 	if !ignoresForeign(lines) {
 		if err := cmp.Or(j.readForeign(s.foreignLines(pbsMark), pbsOptions), j.readForeign(s.foreignLines(lsfMark), lsfOptions)); err != nil {
 			return nil, err
@@ -115,6 +116,23 @@ func (s Script) translate(j *jobBuilder, overrides []string) (*Job, error) {
 		return nil, err
 	}
 	return &j.Job, nil
+}
+
+// joinValues appends each directive that does not start with an option to the previous directive, because
+// sbatch lets an option's value follow on the next line.
+func joinValues(lines []Line) (joined []Line) {
+	for _, line := range lines {
+		if n := len(joined); n > 0 && len(line.Words) > 0 && !strings.HasPrefix(line.Words[0], "-") && endsWithOption(joined[n-1].Words) {
+			joined[n-1].Words = slices.Concat(joined[n-1].Words, line.Words)
+		} else {
+			joined = append(joined, line)
+		}
+	}
+	return joined
+}
+
+func endsWithOption(words []string) bool {
+	return len(words) > 0 && strings.HasPrefix(words[len(words)-1], "-") && !strings.Contains(words[len(words)-1], "=")
 }
 
 func atLine(number int, err error) error {
@@ -190,6 +208,9 @@ func (j *jobBuilder) finish() error {
 		return atLine(j.placementLine, err)
 	}
 	mail := `echo "$MW_ENDED_ID, exit code $MW_ENDED_EXIT" | mail -s "$MW_ENDED_NAME: $MW_ENDED_STATE" ` + quote(cmp.Or(j.mailTo, j.caller.User))
+	if j.mailBegin {
+		j.startMail = cmp.Or(j.mailTo, j.caller.User)
+	}
 	if j.mailDone {
 		j.setFlagAt(j.mailLine, "on-success", mail)
 	}

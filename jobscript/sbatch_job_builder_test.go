@@ -152,6 +152,10 @@ func TestSbatchOptions(t *testing.T) {
 		{`--job-name="a b"#c`, "--name=a b"},
 		{"--mail-type=BEGIN,FAIL", `--on-failure=echo "$MW_ENDED_ID, exit code $MW_ENDED_EXIT" | mail -s "$MW_ENDED_NAME: $MW_ENDED_STATE" 'ada'`},
 
+		{"--mail-type=FAIL --mail-type=BEGIN", `--on-failure=echo "$MW_ENDED_ID, exit code $MW_ENDED_EXIT" | mail -s "$MW_ENDED_NAME: $MW_ENDED_STATE" 'ada'`},
+		{"--mail-type=ALL --mail-type=NONE", ""},
+		{"-p\n#SBATCH gpu -H", "--queue=gpu --hold=true"},
+
 		{"--n=4", "line 2: --n is ambiguous: it could be --nice or --no-requeue"},
 		{"--cpus=4", "line 2: --cpus is ambiguous: it could be --cpus-per-task or --cpus-per-gpu"},
 		{"--speed=4", "line 2: sbatch has no option --speed"},

@@ -43,6 +43,9 @@ func toText(field func(*jobBuilder) *string) func(*jobBuilder, string) error {
 		if strings.EqualFold(value, "none") {
 			value = "/dev/null"
 		}
+		if value == "" {
+			j.ignore("an empty file name", "")
+		}
 		*field(j) = value
 		return nil
 	}
@@ -249,15 +252,22 @@ func (j *jobBuilder) readArray(value string) error {
 	return nil
 }
 
+// readMail applies --mail-type. As in sbatch, the types of repeated options add up.
 func (j *jobBuilder) readMail(value string) error {
-	j.mailDone, j.mailFail, j.mailLine = false, false, j.line
+	j.mailLine = j.line
 	for kind := range strings.SplitSeq(strings.ToUpper(value), ",") {
 		switch kind {
-		case "ALL", "END":
+		case "ALL":
+			j.mailBegin, j.mailDone, j.mailFail = true, true, true
+		case "BEGIN":
+			j.mailBegin = true
+		case "END":
 			j.mailDone, j.mailFail = true, true
 		case "FAIL", "TIME_LIMIT":
 			j.mailFail = true
-		case "NONE", "":
+		case "NONE":
+			j.mailBegin, j.mailDone, j.mailFail = false, false, false
+		case "":
 		default:
 			j.ignore("mail-type", kind)
 		}

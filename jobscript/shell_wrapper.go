@@ -33,7 +33,7 @@ func (s Script) Argv(job *Job, args ...string) []string {
 	}
 	lines := wrapperMarker + wrapperPrologue
 	if job != nil {
-		lines += job.attemptVariables() + job.redirect()
+		lines += job.attemptVariables() + job.mailAtStart() + job.redirect()
 		for _, notice := range job.Notices {
 			lines += `printf '%s\n' ` + literal(notice) + " >&2\n"
 		}
@@ -116,6 +116,15 @@ fi
 
 // srunCall matches a line that calls srun.
 var srunCall = lazyregexp.New(`(?m)^[^#\n]*\bsrun\b.*$`)
+
+// mailAtStart returns shell code for --mail-type=BEGIN. An array sends one mail, from its first element.
+// A failure is printed to the task's own stderr, and does not stop the job.
+func (j *Job) mailAtStart() string {
+	if j.startMail == "" {
+		return ""
+	}
+	return `[ "$MW_INDEX" != "$SLURM_ARRAY_TASK_MIN" ] || echo "$MW_TASK_ID, on $SLURMD_NODENAME" | mail -s "$MW_NAME: started" ` + literal(j.startMail) + "\n"
+}
 
 // redirect returns shell code that applies the job's --input, --output and --error. As with sbatch,
 // the paths are on the worker's machine, relative to the job's working directory. Missing directories
