@@ -2,7 +2,6 @@ package webui_test
 
 import (
 	"bufio"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,7 +17,17 @@ import (
 
 // A browser is a headless Chromium, driven by the DevTools protocol over a pipe.
 type browser struct {
-	t       testing.TB
+	t testing.TB
+	*pipe
+}
+
+// in returns the browser for a subtest.
+func (b *browser) in(t testing.TB) *browser { return &browser{t, b.pipe} }
+
+// patience limits every wait.
+const patience = time.Minute
+
+type pipe struct {
 	to      *os.File
 	mu      sync.Mutex // Protects the fields below.
 	last    int
@@ -56,7 +65,7 @@ func newBrowser(t testing.TB) *browser {
 		"--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update",
 		// Without this flag, Chromium looks up host names for its own background requests.
 		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost",
-		"--disable-sync", "--disable-dev-shm-usage", "--hide-scrollbars", "--remote-debugging-pipe", "--user-data-dir=" + t.TempDir(), "about:blank",
+		"--ignore-certificate-errors", "--disable-sync", "--disable-dev-shm-usage", "--hide-scrollbars", "--remote-debugging-pipe", "--user-data-dir=" + t.TempDir(), "about:blank",
 	}
 	if os.Geteuid() == 0 {
 		args = append([]string{"--no-sandbox"}, args...) // Chromium refuses to start as root with its sandbox.
@@ -68,7 +77,7 @@ func newBrowser(t testing.TB) *browser {
 	}
 	theirs.Close()
 	theirsToo.Close()
-	b := &browser{t: t, to: to, waiting: make(map[int]chan reply)}
+	b := &browser{t, &pipe{to: to, waiting: make(map[int]chan reply)}}
 	go b.read(from) // Ends when the browser exits.
 	t.Cleanup(func() {
 		b.call("", "Browser.close", nil, nil)
@@ -135,24 +144,54 @@ func (b *browser) try(session, method string, params, result any) error {
 			return json.Unmarshal(r.Result, result)
 		}
 		return nil
-	case <-time.After(20 * time.Second):
+	case <-time.After(2 * patience):
 		return errors.New("no answer")
 	}
 }
 
-// A tab shows one page.
+// A tab shows one page, in a browser profile of its own.
 type tab struct {
 	*browser
-	session string
+	profile, session string
 }
 
+// open shows a page until the test ends.
 func (b *browser) open(url string) *tab {
 	b.t.Helper()
-	var target struct{ TargetID string }
-	b.call("", "Target.createTarget", map[string]any{"url": url}, &target)
-	var attached struct{ SessionID string }
-	b.call("", "Target.attachToTarget", map[string]any{"targetId": target.TargetID, "flatten": true}, &attached)
-	return &tab{b, attached.SessionID}
+	var ids struct{ BrowserContextID, TargetID, SessionID string }
+	b.call("", "Target.createBrowserContext", nil, &ids)
+	b.t.Cleanup(func() {
+		b.call("", "Target.disposeBrowserContext", map[string]any{"browserContextId": ids.BrowserContextID}, nil)
+	})
+	b.call("", "Target.createTarget", map[string]any{"url": "about:blank", "browserContextId": ids.BrowserContextID}, &ids)
+	b.call("", "Target.attachToTarget", map[string]any{"targetId": ids.TargetID, "flatten": true}, &ids)
+	p := &tab{b, ids.BrowserContextID, ids.SessionID}
+	p.call(p.session, "Page.enable", nil, nil)
+	p.call(p.session, "Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": pageHelpers}, nil)
+	p.call(p.session, "Emulation.setFocusEmulationEnabled", map[string]any{"enabled": true}, nil)
+	p.emulate(1360, false)
+	p.navigate(url)
+	return p
+}
+
+func (p *tab) navigate(url string) {
+	p.t.Helper()
+	p.call(p.session, "Page.navigate", map[string]any{"url": url}, nil)
+}
+
+// emulate sets the width of the window and the color scheme.
+func (p *tab) emulate(width int, dark bool) {
+	p.t.Helper()
+	scheme := map[bool]string{false: "light", true: "dark"}[dark]
+	p.call(p.session, "Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": false}, nil)
+	p.call(p.session, "Emulation.setEmulatedMedia", map[string]any{"features": []any{map[string]string{"name": "prefers-color-scheme", "value": scheme}}}, nil)
+}
+
+// downloadTo makes the tab save downloads in a directory, and returns that directory.
+func (p *tab) downloadTo(dir string) string {
+	p.t.Helper()
+	p.call("", "Browser.setDownloadBehavior", map[string]any{"behavior": "allow", "downloadPath": dir, "browserContextId": p.profile}, nil)
+	return dir
 }
 
 // eval evaluates a JavaScript expression and returns its value as text.
@@ -178,13 +217,12 @@ func (p *tab) eval(expression string) string {
 // until waits for a JavaScript expression to become true, and fails the test on timeout.
 func (p *tab) until(what, expression string) {
 	p.t.Helper()
-	defer func(began time.Time) { p.t.Logf("%5v %s", time.Since(began).Round(time.Millisecond), what) }(time.Now())
 	look := `new Promise(done => {
-		const end = performance.now() + 10000;
+		const end = performance.now() + ` + fmt.Sprint(patience.Milliseconds()) + `;
 		(function look() {
 			let is = false;
 			try { is = ` + expression + ` } catch {}
-			if (is) done(true); else if (performance.now() > end) done(false); else setTimeout(look, 5);
+			if (is) done(true); else if (performance.now() > end) done(false); else setTimeout(look, 15);
 		})();
 	})`
 	got := p.eval(look)
@@ -195,46 +233,23 @@ func (p *tab) until(what, expression string) {
 		got = p.eval(look) // A navigation interrupted the evaluation.
 	}
 	if got != "true" {
-		p.t.Fatalf("timed out waiting until %s (%s); page text:\n%s", what, got, p.eval(`document.body.innerText`))
+		p.t.Fatalf("timed out waiting until %s (%s); page text:\n%s", what, got, p.eval(`[location.href, document.body.innerText, ...faults].join("\n")`))
 	}
 }
 
-// waitForText waits until the page contains text.
-func (p *tab) waitForText(text string) {
-	p.t.Helper()
-	quoted, _ := json.Marshal(text)
-	p.until("shows "+text, `document.body.innerText.includes(`+string(quoted)+`)`)
-}
+// keyCodes has the special keys that tests press.
+var keyCodes = map[string]int{"Enter": 13, "Escape": 27, " ": 32, "ArrowLeft": 37, "ArrowRight": 39}
 
-// press types the keys in order. Each key is a character or "Enter".
+// press types the keys in order. Each key is a character or a name from keyCodes.
 func (p *tab) press(keys ...string) {
 	p.t.Helper()
 	for _, key := range keys {
-		down := map[string]any{"type": "keyDown", "key": key}
-		if key == "Enter" {
-			down["text"], down["windowsVirtualKeyCode"] = "\r", 13
-		} else {
-			down["text"] = key
+		event := map[string]any{"type": "keyDown", "key": key, "windowsVirtualKeyCode": keyCodes[key]}
+		if text := strings.Replace(key, "Enter", "\r", 1); len(text) == 1 {
+			event["text"] = text
 		}
-		p.call(p.session, "Input.dispatchKeyEvent", down, nil)
-		p.call(p.session, "Input.dispatchKeyEvent", map[string]any{"type": "keyUp", "key": key}, nil)
-	}
-}
-
-// screenshot saves an image of the page at the given size, in light or dark mode.
-func (p *tab) screenshot(file string, width, height int, dark bool) {
-	p.t.Helper()
-	scheme := map[bool]string{false: "light", true: "dark"}[dark]
-	p.call(p.session, "Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600}, nil)
-	p.call(p.session, "Emulation.setEmulatedMedia", map[string]any{"features": []any{map[string]string{"name": "prefers-color-scheme", "value": scheme}}}, nil)
-	p.eval(`new Promise(done => setTimeout(done, 150))`)
-	var shot struct{ Data string }
-	p.call(p.session, "Page.captureScreenshot", map[string]any{"format": "png"}, &shot)
-	data, err := base64.StdEncoding.DecodeString(shot.Data)
-	if err == nil {
-		err = os.WriteFile(file, data, 0o644)
-	}
-	if err != nil {
-		p.t.Fatal(err)
+		p.call(p.session, "Input.dispatchKeyEvent", event, nil)
+		event["type"] = "keyUp"
+		p.call(p.session, "Input.dispatchKeyEvent", event, nil)
 	}
 }

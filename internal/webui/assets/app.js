@@ -5,7 +5,7 @@ import {Header, Notice, Table} from './lib/components.js';
 import {ask, Dialogs} from './lib/dialogs.js';
 import {Icon} from './lib/icons.js';
 import {isOffline, useEvent} from './lib/poll.js';
-import {href, navigate, route} from './lib/router.js';
+import {href, navigate, route, section} from './lib/router.js';
 import {Audit} from './views/audit.js';
 import {Cluster} from './views/cluster.js';
 import {Element} from './views/element.js';
@@ -29,8 +29,8 @@ const sections = [
 
 const NotFound = () => html`<${Header} title="Page not found" about="This address does not belong to a view." />`;
 
-function viewOf({parts: [section, name], params}) {
-  switch (section) {
+function viewOf({parts: [first, name], params}) {
+  switch (first) {
     case '': case 'overview': return [Overview];
     case 'timeline': return [Timeline];
     case 'tasks': case 'task': {
@@ -88,6 +88,7 @@ function View({view: [Component, props], params}) {
 
 function Shell({onSignOut}) {
   useEvent('mw-connection');
+  useEvent('mw-section');
   const current = route(), main = useRef(), shownPath = useRef(current.path), {user} = session;
   useEffect(() => {
     addEventListener('keydown', onKey);
@@ -104,7 +105,7 @@ function Shell({onSignOut}) {
       <button class="skip" onClick=${() => main.current.focus()}>Skip to content</button>
       <a class="brand" href="#/"><img src="_ui/icon.svg" alt="" width="26" height="26" />mw</a>
       <nav aria-label="Main">${sections.map(([path, text]) => html`
-        <a href=${href(path)} aria-current=${path === (current.parts[0] || 'overview') ? 'page' : undefined}><${Icon} name=${path} />${text}</a>`)}
+        <a href=${href(path)} aria-current=${path === section() ? 'page' : undefined}><${Icon} name=${path} />${text}</a>`)}
       </nav>
       <div class="account">
         <span><strong>${user.owner}</strong> <span class="chip">${user.role}</span></span>

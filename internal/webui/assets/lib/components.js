@@ -2,7 +2,7 @@
 import {classes, html, useEffect, useLayoutEffect, useRef, useState, visible} from './html.js';
 import {Icon} from './icons.js';
 import {count, dateTime, percent, relative, short, sum, words, workerName} from './format.js';
-import {href, route, setFilter, withParams} from './router.js';
+import {href, route, setFilter, setSection, withParams} from './router.js';
 
 // A tone selects the color and the icon of a state.
 const tones = {
@@ -30,6 +30,10 @@ export function Header({title, parents = [], badge, about, children}) {
   useEffect(() => {
     document.title = visible(title) + ' · mw';
   }, [title]);
+  const root = parents[0]?.[1].slice('#/'.length);
+  useEffect(() => {
+    if (root) setSection(root);
+  }, [root]);
   return html`<div class="page-header">
     <div class="page-title">
       ${parents.length > 0 && html`<nav class="crumbs" aria-label="Breadcrumb">${parents.map(([text, to]) => html`<a href=${to}>${text}</a><${Icon} name="next" />`)}</nav>`}
@@ -140,7 +144,7 @@ export function Pager({shown, total, size, next}) {
 export function useWidth() {
   const ref = useRef(), [width, setWidth] = useState(0);
   useLayoutEffect(() => {
-    const observer = new ResizeObserver(() => setWidth(ref.current?.clientWidth ?? 0));
+    const observer = new ResizeObserver(() => setTimeout(() => setWidth(ref.current?.clientWidth ?? 0))); // Drawing changes the height.
     observer.observe(ref.current);
     return () => observer.disconnect();
   }, []);

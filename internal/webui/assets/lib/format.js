@@ -63,10 +63,10 @@ export const fromBase64 = text => Uint8Array.from(atob(text), c => c.charCodeAt(
 // textOf decodes a field that is either text or {base64}.
 export const textOf = field => field?.base64 ? new TextDecoder().decode(fromBase64(field.base64)) : field ?? '';
 
-export const lastLine = text => withoutEscapes(text).trim().split(/[\r\n]/).pop();
+export const lastLine = text => excerpt(text).trim().split(/[\r\n]/).pop();
 
-// withoutEscapes removes color codes from an excerpt of output.
-export const withoutEscapes = text => text.replace(/\x1b\[[0-9;]*[mK]/g, '');
+// excerpt prepares an error for display: it removes color codes, and shortens task IDs.
+export const excerpt = text => text.replace(/\x1b\[[0-9;]*[mK]/g, '').replace(/\btask-\d{10}\b/g, short);
 
 export function prettyJSON(text) {
   try {

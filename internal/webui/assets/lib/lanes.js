@@ -93,7 +93,7 @@ function Drawing({data, width}) {
           const at = x(Date.parse(mark.at)), before = mark.kind === 'joined' ? at > left + 50 : at > right - mark.kind.length * 6;
           return html`<g class="mark ${toneOf(mark.kind)}" onMouseMove=${hover([lane.worker + ' ' + markText(mark), clock(mark.at)], lane.y + lane.height - 16)}>
             <line x1=${at} x2=${at} y1=${lane.y + 3} y2=${lane.y + lane.height - 3} />
-            ${lane.marks.length <= 4 && html`<text x=${at + (before ? -6 : 6)} y=${lane.y + lane.height / 2 + 4} text-anchor=${before ? 'end' : 'start'}>${mark.kind}</text>`}
+            ${lane.marks.length <= 4 && html`<text x=${at + (before ? -6 : 14)} y=${lane.y + lane.height / 2 + 4} text-anchor=${before ? 'end' : 'start'}>${mark.kind}</text>`}
           </g>`;
         })}
       </g>`)}

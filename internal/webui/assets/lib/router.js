@@ -23,6 +23,20 @@ export function route() {
 // withParams returns the address of the current view with some parameters changed.
 export const withParams = changes => href(route().path, {...route().params, ...changes});
 
+let kindOfPage = {};
+
+// section returns the entry of the navigation to which the current view belongs.
+export function section() {
+  const {path, parts} = route();
+  return kindOfPage.path === path ? kindOfPage.section : parts[0] || 'overview';
+}
+
+// setSection overrides the section, because a URL does not show whether a task is an array or a workflow.
+export function setSection(section) {
+  kindOfPage = {path: route().path, section};
+  dispatchEvent(new Event('mw-section'));
+}
+
 export function navigate(address) {
   location.hash = address;
 }

@@ -1,7 +1,7 @@
 // The parts that the pages of tasks, arrays and workflows share.
 import {html} from './html.js';
 import {Card, Chips, Empty, Facts, Header, Notice, scheduleHref, State, taskHref, TaskLink, WorkerLink} from './components.js';
-import {amount, bytes, capitalize, count, dateTime, duration, elapsed, lastLine, pairs, short, textOf, words} from './format.js';
+import {amount, bytes, capitalize, count, dateTime, duration, elapsed, excerpt, lastLine, pairs, short, textOf, words} from './format.js';
 import {useGet} from './poll.js';
 import {href} from './router.js';
 import {kindOf, TaskActions} from './task_actions.js';
@@ -31,7 +31,7 @@ const howOf = attempt => words(attempt.outcome) + (attempt.signal ? ' by ' + att
 export function Failure({attempt}) {
   if (!attempt?.outcome || ['done', 'cancelled'].includes(attempt.outcome)) return null;
   return html`<${Notice} tone=${attempt.outcome === 'skipped' ? 'closed' : 'failed'} title=${capitalize(howOf(attempt))}>
-    <span class="mono">${attempt.error || lastLine(textOf(attempt.stderr))}</span>
+    <span class="mono">${excerpt(attempt.error ?? '') || lastLine(textOf(attempt.stderr))}</span>
     ${attempt.skipped_for && html`<> (see task <${TaskLink} id=${attempt.skipped_for} />)<//>`}
   <//>`;
 }

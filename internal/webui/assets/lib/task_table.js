@@ -1,7 +1,7 @@
 // The table of task summaries from /v1/tasks/search.
 import {html} from './html.js';
 import {Bar, elementParts, State, Table, taskHref, Time, WorkerLink} from './components.js';
-import {count, elapsed, relative, short, sum, withoutEscapes} from './format.js';
+import {count, elapsed, relative, short, sum, excerpt} from './format.js';
 import {Icon} from './icons.js';
 
 function Title({task}) {
@@ -14,7 +14,7 @@ function Title({task}) {
     ${parts ? html`<span class="meter"><${Bar} parts=${parts} /><span>${count(task.elements.done)} / ${count(sum(parts.map(([, n]) => n)))}</span></span>`
       : task.part > 0 ? html`<span class="meter"><${Bar} parts=${[['active', task.part]]} total=${1} /><span>${Math.floor(task.part * 100)}%</span></span>`
       : task.name && task.command && html`<span class="mono muted optional">${task.command}</span>`}
-    ${task.error && html`<span class="error phone-only">${withoutEscapes(task.error)}</span>`}
+    ${task.error && html`<span class="error phone-only">${excerpt(task.error)}</span>`}
   </div>`;
 }
 
@@ -27,7 +27,7 @@ export function TaskTable({label, tasks, empty, stale, selection, onSelect, brie
     ['ID', task => short(task.id), 'number muted'],
     ['Task', task => html`<${Title} task=${task} />`, 'grow'],
     ['State', task => html`<${State} state=${task.state} />`],
-    tasks.some(task => task.error) && ['Error', task => task.error && html`<span class=${task.group === 'failed' ? 'error' : 'muted'} title=${withoutEscapes(task.error)}>${withoutEscapes(task.error)}</span>`, 'grow optional'],
+    tasks.some(task => task.error) && ['Error', task => task.error && html`<span class=${task.group === 'failed' ? 'error' : 'muted'} title=${excerpt(task.error)}>${excerpt(task.error)}</span>`, 'grow optional'],
     ['Duration', task => task.next ? relative(task.next) : elapsed(task.started, task.ended), 'number optional'],
     !brief && ['Owner', task => task.owner, 'optional clip'],
     !brief && ['Queue', task => task.kind !== 'workflow' && task.queue, 'spacious clip'],

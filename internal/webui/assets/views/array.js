@@ -3,7 +3,7 @@ import {html, useRef} from '../lib/html.js';
 import {download, get, owns, stream} from '../lib/api.js';
 import {Card, elementParts, failuresOf, Filter, Legend, Notice, Pager, Pending, State, Table, Tabs, taskHref, toneOf, WorkerLink} from '../lib/components.js';
 import {ElementMap, numberAt} from '../lib/element_map.js';
-import {bytes, count, elapsed, plural, short, sum, textOf, withoutEscapes} from '../lib/format.js';
+import {bytes, count, elapsed, plural, short, sum, textOf, excerpt} from '../lib/format.js';
 import {Icon} from '../lib/icons.js';
 import {useGet, usePoll} from '../lib/poll.js';
 import {navigate, setFilter, withParams} from '../lib/router.js';
@@ -55,7 +55,7 @@ const ranges = group => group.elements.map(name => name.split('.')[1]);
 function causeOf(element, failures) {
   const number = element.id.split('.')[1], includes = ([first, last = first]) => Number(first) <= number && number <= Number(last);
   const way = toneOf(element.state) === 'failed' && failures?.ways?.find(way => ranges(way).some(range => includes(range.split('-'))));
-  return way ? withoutEscapes(way.text ?? way.how).replaceAll('{}', () => element.value ?? number) : element.state !== 'done' && element.record?.error;
+  return way ? excerpt(way.text ?? way.how).replaceAll('{}', () => element.value ?? number) : element.state !== 'done' && element.record?.error;
 }
 
 function Causes({poll}) {
@@ -64,7 +64,7 @@ function Causes({poll}) {
   return html`<${Card} id="causes" title="Failures by cause">${!data ? html`<${Pending} poll=${poll} />` : html`<>
     <${Table} label="Failures by cause" rows=${(data.groups ?? []).slice(0, maxCauses)} empty="The causes are unavailable." columns=${[
       ['Count', group => count(group.count), 'number'],
-      ['Cause', group => html`<div class="title"><span class="mono error">${withoutEscapes(group.text ?? '') || group.how}</span>
+      ['Cause', group => html`<div class="title"><span class="mono error wrap">${excerpt(group.text ?? '') || group.how}</span>
         <span class="muted">${group.text && group.how}${group.variants > 1 && `; ${count(group.variants)} similar messages`}</span></div>`, 'grow'],
       ['Elements', group => html`<a href=${withParams({select: ranges(group).slice(0, maxCauseRanges).join(), cursor: ''})}>${ranges(group).slice(0, 4).join(', ')}${group.elements.length > 4 && ', …'}</a>`, 'clip'],
     ]} />

@@ -8,6 +8,7 @@ import {href} from '../lib/router.js';
 
 export function Cluster() {
   const masters = useGet('cluster/masters'), servers = useGet('cluster/servers', {}, 3000), number = text => text && count(Number(text));
+  const has = field => servers.data.servers.some(server => server[field] !== undefined);
   return html`<>
     <${Header} title="Cluster">${!session.token && html`<a class="button" href=${href('tree')}>Browse znodes</a>`}<//>
     <${Card} id="masters" title="Masters" tools=${masters.data?.term && html`<span class="muted">Term ${masters.data.term}</span>`}>
@@ -18,8 +19,8 @@ export function Cluster() {
     <//>
     <${Card} id="servers" title="Coordination servers">${!servers.data ? html`<${Pending} poll=${servers} />` : html`<${Table} label="Servers" rows=${servers.data.servers} columns=${[
       ['Server', s => html`<div class="title"><span class="mono">${s.server}</span><span class="error">${s.error}</span></div>`, 'grow'], ['Role', s => html`<${State} state=${s.state} />`],
-      servers.data.servers.some(s => s.behind !== undefined) && ['Lag', s => s.behind, 'number'], ['Sessions', s => number(s.sessions), 'number optional'], ['Znodes', s => number(s.znodes), 'number'],
-      ['Data', s => s.bytes && bytes(Number(s.bytes)), 'number optional'], ['Version', s => s.version, 'spacious clip'],
+      has('behind') && ['Lag', s => s.behind, 'number'], has('sessions') && ['Sessions', s => number(s.sessions), 'number optional'], ['Znodes', s => number(s.znodes), 'number'],
+      has('bytes') && ['Data', s => s.bytes && bytes(Number(s.bytes)), 'number optional'], ['Version', s => s.version?.split(',')[0], 'optional clip'],
     ]} />`}<//>
   <//>`;
 }

@@ -2,7 +2,7 @@
 import {html} from '../lib/html.js';
 import {Chart} from '../lib/chart.js';
 import {Bar, Card, Choice, Coverage, Header, Notice, Pending, State, Table, Time} from '../lib/components.js';
-import {amount, compact, count, duration, percent, sum, usedOf, withoutEscapes} from '../lib/format.js';
+import {amount, compact, count, duration, percent, sum, usedOf, excerpt} from '../lib/format.js';
 import {Icon} from '../lib/icons.js';
 import {PeriodTabs, zoom} from '../lib/period.js';
 import {useGet} from '../lib/poll.js';
@@ -26,7 +26,7 @@ function Problems({showAll}) {
       const tone = problem.severity === 'error' ? 'failed' : 'warning';
       return html`<li key=${problem.title + problem.name}><a class=${tone} href=${causeHref(problem)}>
         <${Icon} name=${tone} /><span class="offscreen">${problem.severity}: </span>
-        <span class="problem-text"><strong>${problem.title}</strong> <span class="muted">${withoutEscapes(problem.detail ?? '')}</span></span>
+        <span class="problem-text"><strong>${problem.title}</strong> <span class="muted">${excerpt(problem.detail ?? '')}</span></span>
         <span class="muted"><${Time} at=${problem.at} /></span>
       </a></li>`;
     })}</ul>

@@ -2,7 +2,7 @@
 import {html, useLayoutEffect, useRef} from '../lib/html.js';
 import {owns} from '../lib/api.js';
 import {Card, Coverage, Empty, Header, Notice, Pager, Pending, State, Table, taskHref, toneOf} from '../lib/components.js';
-import {dateTime, day, duration, elapsed, minute, relative, short, withoutEscapes, words} from '../lib/format.js';
+import {dateTime, day, duration, elapsed, minute, relative, short, excerpt, words} from '../lib/format.js';
 import {Icon} from '../lib/icons.js';
 import {useGet} from '../lib/poll.js';
 import {href} from '../lib/router.js';
@@ -60,7 +60,7 @@ export function Schedule({name, params}) {
           ['ID', run => short(run.id), 'number muted optional'],
           ['Scheduled for', run => html`<a class="row-link" href=${taskHref(run.id)}>${dateTime(timeOf(run))}</a>`],
           ['State', run => html`<${State} state=${run.state} />`],
-          ['Error', run => html`<span class=${run.group === 'failed' ? 'error' : 'muted'}>${withoutEscapes(run.error ?? '')}</span>`, 'grow optional'],
+          ['Error', run => html`<span class=${run.group === 'failed' ? 'error' : 'muted'}>${excerpt(run.error ?? '')}</span>`, 'grow optional'],
           ['Duration', run => elapsed(run.started, run.ended), 'number optional'],
           ['', run => html`<${RunAction} run=${run} />`],
         ]} />

@@ -34,15 +34,14 @@ export function Tasks({kind, params}) {
   useEffect(() => setSelection(new Set()), [JSON.stringify(filter)]);
   const tally = n => data && (n ?? 0);
   return html`<>
-    <${Header} title=${capitalize(noun)} />
+    <${Header} title=${capitalize(noun)}>${isFiltered && html`<a href=${'#/' + noun}>Clear filters</a>`}<//>
     <div class="filters">
-      <${Filter} name="q" label="Search names, commands and errors" wide />
+      <${Filter} name="q" label="Name, command or error" wide />
       <${Filter} name="owner" label="Owner" /><${Filter} name="queue" label="Queue" /><${Filter} name="worker" label="Worker" /><${Filter} name="label" label="Label" />
       <${Choice} name="state" label="State" options=${[['', 'Any state'], ...groups, ...states.map(state => [state, capitalize(words(state))]), ['failed,retried', 'Failed or retried']]} />
       <${Choice} name="from" label="Submitted" options=${[['', 'Any time'], ['15m', 'Last 15 minutes'], ['1h', 'Last hour'], ['24h', 'Last 24 hours'], ['7d', 'Last 7 days']]} />
       ${session.token && !params.owner && html`<a class="button" href=${withParams({owner: session.user.owner, cursor: ''})}>Mine</a>`}
       ${['to', 'schedule', 'failed_on', 'dependents_of', 'dependencies_of', 'retry_root'].filter(name => params[name]).map(name => html`<span class="chip">${words(name)} ${params[name]}</span>`)}
-      ${isFiltered && html`<a href=${'#/' + noun}>Clear filters</a>`}
     </div>
     <${Coverage} data=${data} />
     <${Card}>

@@ -23,10 +23,10 @@ export function Workers({params}) {
   const poll = useGet('cluster/workers', {q: params.q, offset: params.offset}), {data} = poll;
   const resource = (title, name, kind) => data.workers.some(w => w.capacity?.[name]) && [title, w => html`<${Usage} worker=${w} resource=${name} />`, kind];
   return html`<>
-    <${Header} title="Workers" about=${Object.entries(data?.states ?? {}).map(([state, n]) => `${count(n)} ${state}`).join(' · ')}><${Filter} name="q" label="Name, state or label" /><//>
+    <${Header} title="Workers" about=${Object.entries(data?.states ?? {}).map(([state, n]) => `${count(n)} ${state}`).join(' · ')}><${Filter} name="q" label="Name or label" /><//>
     <${Card}>${!data ? html`<${Pending} poll=${poll} />` : html`<>
       <${Table} label="Workers" rows=${data.workers} rowKey=${w => w.instance} empty=${params.q ? 'No workers match.' : html`<>No workers are registered. Start one with <code>mw worker</code>.<//>`} columns=${[
-        ['Worker', w => html`<div class="title"><a class="row-link" href=${workerHref(w.instance)}>${w.name}</a><span class=${w.reason ? 'error' : 'muted'} title=${w.reason}>${w.reason ?? pairs(w.labels).join(' ')}</span></div>`, 'grow'],
+        ['Worker', w => html`<div class="title"><a class="row-link" href=${workerHref(w.instance)}>${w.name}</a><span class=${w.reason ? 'error wrap' : 'muted'}>${w.reason ?? pairs(w.labels).join(' ')}</span></div>`, 'grow'],
         ['State', w => html`<${State} state=${w.state} />`],
         resource('CPUs', 'cpus', 'optional'), resource('Memory', 'mem', 'spacious'), resource('GPUs', 'gpus', 'spacious'),
         ['Done (1h)', w => count(w.done), 'number optional'],

@@ -1,7 +1,7 @@
 // The body of a workflow's page: failed steps, the live graph, and the table of steps.
 import {html, useLayoutEffect, useMemo, useRef} from '../lib/html.js';
 import {Bar, Card, elementParts, Filter, Legend, Notice, Pager, Pending, State, Table, Tabs, taskHref, toneOf, WorkerLink} from '../lib/components.js';
-import {count, duration, plural, short, sum, withoutEscapes, words} from '../lib/format.js';
+import {count, duration, plural, short, sum, excerpt, words} from '../lib/format.js';
 import {Icon} from '../lib/icons.js';
 import {useGet} from '../lib/poll.js';
 import {withParams} from '../lib/router.js';
@@ -62,7 +62,7 @@ export function Workflow({task, params}) {
   const total = sum(Object.values(data.groups)), present = groups.filter(([name]) => data.groups[name]);
   return html`<>
     ${data.failed.map(step => html`<${Notice} tone="failed" title=${`Step ${step.name} failed`}>
-      <span class="mono">${withoutEscapes(step.error ?? '')}</span> <a href=${taskHref(step.id)}>Show step</a>
+      <span class="mono">${excerpt(step.error ?? '')}</span> · <a href=${taskHref(step.id)}>Show step</a>
     <//>`)}
     ${data.failed.length === 0 && task.last?.error && html`<${Notice} tone="closed">${task.last.error}<//>`}
     <${Card} id="graph" title=${plural(total, 'step')} tools=${html`<${Legend} items=${present.map(([name, text]) => [name, `${count(data.groups[name])} ${text}`])} />`}>
@@ -80,7 +80,7 @@ export function Workflow({task, params}) {
         ['ID', step => short(step.id), 'number muted'],
         ['Step', step => html`<a class="row-link" href=${taskHref(step.id)}>${step.name}</a>`, 'grow'],
         ['State', step => html`<><${State} state=${step.state} />${step.reused && html` <span class="muted">reused</span>`}<//>`],
-        data.steps.some(step => step.error) && ['Error', step => html`<span class=${step.group === 'failed' ? 'error' : 'muted'}>${withoutEscapes(step.error ?? '')}</span>`, 'grow optional'],
+        data.steps.some(step => step.error) && ['Error', step => html`<span class=${step.group === 'failed' ? 'error' : 'muted'}>${excerpt(step.error ?? '')}</span>`, 'grow optional'],
         ['Duration', step => step.seconds && duration(step.seconds), 'number'],
         ['Worker', step => html`<${WorkerLink} instance=${step.worker} />`, 'optional clip'],
       ]} />

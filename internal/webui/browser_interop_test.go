@@ -1,0 +1,441 @@
+package webui_test
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// markup is a text that must never be interpreted.
+const markup = `<img src=x onerror="document.title='run'"><b>bold</b>`
+
+// A scene holds the tasks that the views display. They belong to alice.
+type scene struct {
+	schedule, run, sweep, train string
+	fixed                       string // The workflow and the sweep fail until this file exists.
+}
+
+// newScene submits tasks whose names contain the given word. Commands are public, so they do not contain
+// their error messages literally.
+func (c *cluster) newScene(word string) scene {
+	s := scene{schedule: "nightly-" + word, fixed: filepath.Join(c.dir, "fixed-"+word)}
+	c.as("alice", "cron", "add", s.schedule, "0 3 1 1 *", "--file", c.file(word+".yaml", fmt.Sprintf(`
+name: %s
+tasks:
+  extract: {run: "true"}
+  transform: {run: "test -e %s || { echo column is mis''sing >&2; false; }", after: extract}
+  load: {run: "true", after: transform}`, s.schedule, s.fixed)))
+	s.run = c.as("alice", "cron", "run", s.schedule)
+	s.sweep = c.as("alice", "submit", "-d", "--name", "sweep-"+word, "--array", "1-12",
+		`case {} in 3|7) test -e `+s.fixed+` || { echo loss is Na''N >&2; exit 1; }; esac; echo output {}; echo result-{} >$MW_RESULT`)
+	s.train = c.as("alice", "submit", "-d", "--name", word+markup+"\x1b[2J", "--label", "scene="+word, "--env", "TEXT="+markup,
+		`printf '\033[31mred\033[0m plain\n\033]0;title\007%s\n10%%\r100%%\n' "$TEXT"; echo "$TEXT" >$MW_RESULT; echo '<script>document.title="run"</script>' >`+word+`.html`)
+	c.wait(s.run, s.sweep, s.train)
+	return s
+}
+
+// A view is a URL with texts that the page must show.
+type view struct {
+	path    string
+	public  []string
+	private string // A text that only the owner and administrators see.
+}
+
+func (s scene) views() []view {
+	texts := func(all ...string) []string { return all }
+	return []view{
+		{"", texts("Worker sick is unhealthy", "Workflow "+s.schedule, "CPUs in use", "Throughput per", "default open"), "column is missing"},
+		{"timeline", texts("sick", "unhealthy", "joined"), ""},
+		{"tasks?label=scene", texts(markup + "␛[2J"), ""},
+		{"workflows", texts(s.schedule), "column is missing"},
+		{"arrays", texts("2 of 12 elements failed"), ""},
+		{"tasks/" + s.train, texts("Peak memory", "Attempts"), "red plain"},
+		{"tasks/" + s.sweep, texts("12 elements", "10 done 2 failed"), "loss is NaN"},
+		{"tasks/" + s.sweep + ".3", texts("Element " + s.sweep + ".3"), "loss is NaN"},
+		{"tasks/" + s.run, texts("Step transform failed", "3 steps", "load skipped"), "column is missing"},
+		{"schedules", texts(s.schedule, "0 3 1 1 *"), ""},
+		{"schedules/" + s.schedule, texts("Whole run", "transform"), "column is missing"},
+		{"workers", texts("disk is missing", "w1"), ""},
+		{"workers/w1", texts("Recent failures", "transform"), "column is missing"},
+		{"queues", texts("default open", "Owners"), ""},
+		{"cluster", texts("active", "standby", "standalone"), ""},
+		{"audit", texts("alice cron add"), ""},
+		{"submit", texts("New task"), "Command line"},
+	}
+}
+
+// TestInteropUI uses every view and action, with each role, both directly and behind nginx. All input
+// comes from the keyboard.
+func TestInteropUI(t *testing.T) {
+	t.Parallel()
+	for _, way := range []string{"direct", "nginx"} {
+		t.Run(way, func(t *testing.T) {
+			t.Parallel()
+			c, b := newClusterWithWorkers(t), newBrowser(t)
+			url := c.urls[0]
+			if way == "nginx" {
+				url = c.nginx()
+			}
+			s := c.newScene("first")
+			for _, user := range []string{"viewer", "alice", "admin"} {
+				if user == "admin" { // Alice has resumed the first scene.
+					s = c.newScene("second")
+				}
+				passed := t.Run(user, func(t *testing.T) {
+					c, p := c.in(t), b.in(t).signIn(url, c.tokens[user])
+					testViews(p, s, user)
+					if user != "viewer" {
+						testTaskPage(c, p, s)
+						testResume(c, p, s)
+						testTaskActions(c, p, user)
+						testScheduleActions(c, p, s)
+						testClusterActions(c, p, user)
+					}
+					p.checkFaults()
+				})
+				if !passed {
+					return
+				}
+			}
+		})
+	}
+}
+
+// newClusterWithWorkers starts a cluster with the workers w1 and sick.
+func newClusterWithWorkers(t *testing.T) *cluster {
+	c := newCluster(t, map[string]string{"sick": `--health-check "echo disk is missing; false"`})
+	must(c.StartWorker("w1", 4))
+	must(c.StartWorker("sick", 1))
+	return c
+}
+
+func testViews(p *tab, s scene, user string) {
+	for _, v := range s.views() {
+		p.visit(v.path, v.public...)
+		if user != "viewer" {
+			p.shows(v.private)
+			continue
+		}
+		p.until("the page has loaded", `!$('.loading')`)
+		if v.private != "" && strings.Contains(p.eval(`textOf(document.body)`), v.private) {
+			p.t.Errorf("%s shows %q to a viewer", v.path, v.private)
+		}
+		p.lacks("New task", "Submit", "Resume", "Retry", "Delete", "Run now", "Pause", "Drain", "Edit", "Add a limit", "Export CSV", "Select all tasks on this page")
+	}
+}
+
+func testTaskPage(c *cluster, p *tab, s scene) {
+	p.visit("tasks/"+s.train, "3 lines")
+	p.until("output has colors, and markup stays text", `textOf($('.ansi-1')) === 'red' && textOf($('.terminal')) === `+quote("red plain "+markup+" 100%")+
+		` && textOf($('#result pre')) === `+quote(markup)+` && !$('main b, main img') && document.title.includes('<b>')`)
+	p.fill("Search output", "PLAIN")
+	p.until("the search is in the URL", `textOf($('mark')) === 'plain' && $$('.line').length === 1 && location.hash.endsWith('find=PLAIN')`)
+
+	dir := p.downloadTo(c.t.TempDir())
+	p.until("the files are listed", `$('#files td button')`)
+	file := p.eval(`textOf($('#files td button'))`)
+	p.use(file, "Download stdout")
+	c.awaitFile(filepath.Join(dir, file), "<script>")
+	c.awaitFile(filepath.Join(dir, s.train+".stdout.txt"), "\x1b\\[31mred")
+
+	// The element map, the table and the CSV file.
+	p.visit("tasks/" + s.sweep)
+	p.rows("Elements", 2)
+	p.use("All 12")
+	p.shows("result-12")
+	p.use("Export CSV")
+	c.awaitFile(filepath.Join(dir, "array-"+s.sweep+".csv"), `\n12,done,0,.*,result-12,`)
+	p.until("the map has the focus", `($('.element-map').focus(), true)`)
+	p.press("ArrowRight", "ArrowRight", "Enter")
+	p.shows("Element "+s.sweep+".2", "output 2", "result-2")
+}
+
+// testResume starts from the list of problems.
+func testResume(c *cluster, p *tab, s scene) {
+	c.file(filepath.Base(s.fixed), "")
+	for _, tt := range []struct{ id, kind, result string }{{s.run, "workflow", "done reused"}, {s.sweep, "array", "2 elements 2 done"}} {
+		p.visit("?problems=all")
+		p.until("the problem is linked", `($('#problems a[href="#/tasks/`+tt.id+`"]').focus(), true)`)
+		p.press("Enter")
+		p.use("Resume")
+		p.confirm("Resumed " + tt.kind + " " + tt.id)
+		p.shows(tt.result, "Original and retries")
+		p.until("it has succeeded", `textOf($('.heading .state')) === 'done'`)
+	}
+	p.visit("tasks/" + s.sweep + ".1")
+	p.use("Retry")
+	p.confirm("Retried element " + s.sweep + ".1.")
+}
+
+func testTaskActions(c *cluster, p *tab, word string) {
+	state := func(want string) {
+		p.t.Helper()
+		p.until("the task is "+want, `textOf($('.heading .state')) === '`+want+`'`)
+	}
+	p.use("body: New task")
+	p.fill("Command line", "echo started; sleep 600", "Name", "form-"+word, "Queue", "nobody", "Start in", "1h", "Memory", "plenty")
+	p.use("Submit")
+	p.shows(`mem is "plenty"`)
+	p.fill("Memory", "1M")
+	p.use("Submit")
+	p.shows("Why this task is waiting")
+	id := p.eval(`location.hash.split('/').pop()`)
+	p.use("Hold")
+	state("held")
+	p.use("Edit")
+	p.shows("Edit task " + id)
+	p.fill("Queue", "default", "Priority", "7", "Start in", "0s")
+	p.use("Save", "Release")
+	p.shows("Priority 7", "1 line")
+	p.press("c")
+	p.confirm("Cancelled task " + id)
+	state("cancelled")
+	p.use("Edit a copy")
+	p.fill("Command line", "echo copied")
+	p.use("Submit")
+	p.shows("copied", "Priority 7", "mem 1 MiB")
+	state("done")
+	p.press("r")
+	p.confirm("Retried task")
+	p.shows("Retry of")
+	state("done")
+	p.use("Delete")
+	p.confirm("Deleted task")
+
+	// Bulk actions on the results of a search.
+	first := c.as("alice", "submit", "-d", "--in", "1h", "--name", "bulk-"+word, "true")
+	second := c.as("alice", "submit", "-d", "--after", first, "--name", "bulk-"+word, "true")
+	p.visit("tasks/"+first, "Dependents", second+" bulk-"+word)
+	p.visit("tasks/"+second, "Dependencies", first+" bulk-"+word)
+	p.press("/")
+	p.call(p.session, "Input.insertText", map[string]any{"text": "ULK-" + word}, nil)
+	p.press("Enter")
+	p.rows("Tasks", 2)
+	p.press("j", "x")
+	p.use("Select all 2")
+	p.shows("2 selected")
+	p.use("Hold")
+	p.confirm("Held 2 tasks.")
+	p.focus("Select all tasks on this page")
+	p.press(" ")
+	p.use("Cancel")
+	p.confirm("Cancelled 2 tasks.")
+	p.use("Cancelled or skipped 2")
+	p.rows("Tasks", 2)
+}
+
+func testScheduleActions(c *cluster, p *tab, s scene) {
+	p.visit("schedules/" + s.schedule)
+	p.use("Run now")
+	p.confirm("Submitted " + s.schedule)
+	p.until("the grid has a failed, a resumed and a new run", `$$('.run-grid tbody tr:first-child .cell').map(cell => cell.classList[1]).join() === 'retried,done,done'`)
+	p.use("Pause")
+	p.confirm("Paused " + s.schedule)
+	c.eventually(`"paused": ?true`, "cron", "show", s.schedule, "-o", "json")
+	p.use("Unpause")
+	p.shows("Unpaused")
+
+	c.as("alice", "submit", "-d", "--file", c.file("slow.yaml", "{name: slow-"+s.schedule+", tasks: {first: {run: sleep 600, array: 1-2}, second: {run: 'true', after: first}}}"))
+	slow := c.as("alice", "ps", "--name", "slow-"+s.schedule, "-o", "id")
+	p.visit("tasks/" + slow)
+	p.until("a step is running", `($('.node.active').focus(), true)`)
+	p.press("Enter")
+	p.rows("Elements", 2)
+	p.press("j", "Enter")
+	p.shows("The output appears when")
+	p.use("Cancel")
+	p.confirm("Cancelled element")
+	p.visit("tasks/"+slow, "2 steps")
+	p.use("Cancel")
+	p.confirm("Cancelled workflow " + slow)
+	p.until("the graph is live", `$$('.node.closed').length === 2`)
+}
+
+func testClusterActions(c *cluster, p *tab, user string) {
+	other := c.as("bob", "submit", "-d", "--hold", "true")
+	p.visit("tasks/"+other, "held")
+	if user != "admin" {
+		p.shows("Only bob and administrators")
+		p.lacks("Cancel", "Release", "Edit")
+		p.visit("tasks?q=" + other + "&owner=bob")
+		p.focus("Select task " + other)
+		p.press(" ", "c")
+		p.use("Cancel 1 task")
+		p.shows("belongs to bob")
+		p.press("Escape")
+		p.visit("workers", "w1")
+		p.lacks("Drain")
+		p.visit("queues", "default open")
+		p.lacks("Pause", "Edit", "Add a limit")
+		return
+	}
+	p.use("Release")
+	p.shows("Released task " + other)
+
+	p.visit("workers/w1")
+	p.use("Drain")
+	p.confirm("Drained w1.")
+	c.eventually(`w1\S* +drained`, "workers")
+	p.use("Undrain")
+	p.shows("Undrained w1.")
+
+	p.visit("queues")
+	p.use("#queues: Pause")
+	p.confirm("Paused the queue default.")
+	p.use("#queues: Resume", "#queues: Edit")
+	p.fill("Concurrency limit", "9")
+	p.confirm("Updated the queue default.")
+	c.eventually(`default +open +1 +9`, "queue")
+	p.use("Add a limit")
+	p.fill("Name", "license", "Amount", "3")
+	p.confirm("Set the limit license.")
+	p.use("#limits: Edit")
+	p.fill("Amount", "5", "Per", "1m")
+	p.confirm("5/")
+	p.use("Remove")
+	p.confirm("No limits.")
+	p.visit("audit?user=admin", "admin drain w1", "admin limit rm license")
+}
+
+// TestInteropAccessibility checks every view with axe-core, on a desktop in light mode and on a phone in
+// dark mode.
+func TestInteropAccessibility(t *testing.T) {
+	t.Parallel()
+	c := newClusterWithWorkers(t)
+	s, p := c.newScene("axe"), newBrowser(t).signIn(c.urls[0], c.tokens["admin"])
+	p.eval(axeSource(t))
+	check := func() {
+		p.until("the page has loaded", `!$('.loading')`)
+		p.emulate(1360, false)
+		p.checkAccessibility()
+		p.emulate(390, true)
+		p.until("the page fits a phone", `document.documentElement.scrollWidth <= 390`)
+		p.checkAccessibility()
+		p.emulate(1360, false)
+	}
+	for _, v := range s.views() {
+		p.visit(v.path, append(v.public, v.private)...)
+		check()
+	}
+
+	// The arrow keys reach the values of charts.
+	p.visit("", "Backlog")
+	p.until("a chart has the focus", `$('.chart canvas') && ($('.chart').focus(), true)`)
+	p.press("ArrowLeft")
+	p.until("a tooltip is shown", `textOf($('.tooltip')).includes('Waiting: ')`)
+	p.press("2")
+	p.until("the timeline has the focus", `$('.attempt') && ($('.lanes > div').focus(), true)`)
+	p.press("ArrowRight")
+	p.until("a tooltip is shown", `textOf($('.tooltip')).includes('attempt')`)
+	p.press("?")
+	p.shows("Keyboard shortcuts")
+	check()
+	p.press("Escape")
+	p.use("body: Sign out")
+	p.shows("Sign in to mw")
+	check()
+	p.checkFaults()
+}
+
+// TestInteropFailures kills a worker and then the active master under open pages.
+func TestInteropFailures(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, nil)
+	first, b := must(c.StartWorker("first", 1)), newBrowser(t)
+	id := c.as("alice", "submit", "-d", "--name", "ticker", `while :; do echo "tick on $MW_WORKER"; test -e `+c.dir+`/later && echo later; sleep .2; done`)
+	direct, standby, proxied := b.signIn(c.urls[0], c.tokens["alice"]), b.signIn(c.urls[1], c.tokens["alice"]), b.signIn(c.nginx(), c.tokens["alice"])
+	for _, p := range []*tab{direct, standby, proxied} {
+		p.visit("tasks/"+id, "tick on first")
+	}
+	must(c.StartWorker("second", 1))
+	must(0, first.Kill())
+	proxied.shows("attempt 2 on second", "tick on second")
+	standby.visit("timeline?from=1m", "first died", "task "+id+" ticker from first")
+	standby.until("an arrow leads from the lost attempt", `$('.move') && $('.attempt.warning rect').width.baseVal.value > 2`)
+	standby.visit("cluster", "standby")
+
+	must(0, c.masters[0].Kill())
+	c.file("later", "")
+	direct.shows("Reconnecting")
+	proxied.shows("later")
+	standby.until("the standby has taken over", `$$('#masters tbody tr').length === 1 && textOf($('#masters')).includes('`+c.urls[1]+`')`)
+	proxied.press("c")
+	proxied.confirm("Cancelled task " + id)
+	proxied.visit("timeline", "task "+id+" ticker from first")
+
+	must(0, c.masters[0].Start())
+	direct.until("the page has recovered", `!textOf(document.body).includes('Reconnecting') && textOf($('.heading .state')) === 'cancelled'`)
+	for _, p := range []*tab{direct, standby, proxied} {
+		p.checkFaults()
+	}
+}
+
+func TestInteropSignIn(t *testing.T) {
+	t.Parallel()
+	// The second master uses the self-signed certificate of package httptest.
+	site := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<title>other</title>") }))
+	site.Close()
+	c := newCluster(t, map[string]string{"m2": "--api-cert " + writeCertificate(t, site.TLS.Certificates[0])})
+	c.urls = []string{c.urls[0], strings.Replace(c.urls[1], "http:", "https:", 1)}
+	b := newBrowser(t)
+	held := c.as("alice", "submit", "-d", "--hold", "true")
+
+	// A shared link survives the sign-in, and a revoked token ends the session.
+	p := b.open(c.urls[1] + "/#/tasks/" + held)
+	p.fill("Token", "wrong")
+	p.press("Enter")
+	p.shows("the token is unknown")
+	p.fill("Token", c.tokens["bob"])
+	p.press("Enter")
+	p.shows("Task "+held, "bob user")
+	c.mw("token", "revoke", "bob")
+	p.shows("Sign in to mw", "revoked")
+
+	// "mw ui" passes a file to the browser, over both kinds of connection.
+	for user, env := range map[string][]string{"alice user": {"MW_URL=" + c.urls[0], "MW_TOKEN=" + c.tokens["alice"]}, "carol admin": {"MW_USER=carol"}} {
+		argument := filepath.Join(t.TempDir(), "argument")
+		c.output(c.command(append(env, "BROWSER="+c.file("browser", "#!/bin/sh\necho \"$1\" >"+argument)), "ui"))
+		b.open("file://"+c.awaitFile(argument, `/.*\.html`)).shows(user, "Overview")
+	}
+
+	// The master's own port has the same UI. Its cookie cannot submit tasks, and other origins cannot use it.
+	link := c.awaitLog(c.masters[0], `http://[0-9.:]+/\?key=\w+`)
+	p = b.open(link)
+	p.shows("Overview")
+	p.lacks("New task")
+	p.visit("tree?path=/tasks", "task-0")
+	if got := p.eval(`Promise.all(['tasks', 'tokens'].map(path => fetch('v1/' + path, {method: 'POST', body: '{"run":"true"}'}).then(r => r.status))).then(String)`); got != "403,403" {
+		t.Errorf("with the cookie, submitting and creating a token got the statuses %s, want 403", got)
+	}
+	base, _, _ := strings.Cut(link, "?")
+	other := httptest.NewServer(site.Config.Handler)
+	defer other.Close()
+	p.navigate(other.URL)
+	p.until("the other site is open", `document.title === 'other'`)
+	for _, path := range []string{"page/tasks", "page/live", "v1/tasks/search"} {
+		if got := p.eval(`fetch('` + base + path + `', {credentials: 'include'}).then(() => 'read', () => 'refused')`); got != "refused" {
+			t.Errorf("cross-origin fetch of %s: got %s, want refused", path, got)
+		}
+	}
+	p.eval(`fetch('` + base + `v1/tasks/control', {method: 'POST', mode: 'no-cors', credentials: 'include', body: '{"action":"cancel","ids":[` + held + `]}'})`)
+	p.navigate(base + "#/task?id=" + held)
+	p.shows("Task " + held + " held")
+	p.use("Cancel")
+	p.confirm("Cancelled task " + held)
+	p.checkFaults()
+}
+
+func writeCertificate(t *testing.T, cert tls.Certificate) string {
+	path := filepath.Join(t.TempDir(), "api.pem")
+	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Certificate[0]})
+	text = append(text, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(cert.PrivateKey))})...)
+	must(0, os.WriteFile(path, text, 0o600))
+	return path
+}
