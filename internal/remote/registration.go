@@ -29,7 +29,9 @@ import (
 
 // capabilities lists what remote workers support. The master assigns them no task that requires more.
 var capabilities = []string{"requires", "queue", "retry", "once", "expire", "held", "held_with", "needs", "at", "hooks", "after", task.WordArray, task.WordDrain,
-	task.WordWorkflow, task.WordAfterRetries, blobstore.Capability, secret.Capability, webhook.Capability, lease.Remote}
+	task.WordWorkflow, task.WordAfterRetries, blobstore.Capability, secret.Capability, webhook.Capability, lease.Remote,
+	"debounce", "constraint", "pacing", keylimit.Capability, // For handlers, these concern only the master.
+}
 
 const (
 	maxSlots          = 10_000

@@ -77,6 +77,7 @@ func DecryptEnvironment(privateKey []byte, spec task.Spec) (entries []string, er
 func bindingOf(spec task.Spec) []byte {
 	spec = covered(spec)
 	spec.EncryptedEnv, spec.Name, spec.Array = "", "", nil
+	spec.Parent, spec.Depth = "", 0 // A submit from within a task sets them after the encryption.
 	sum := sha256.Sum256(spec.Encode())
 	return sum[:]
 }

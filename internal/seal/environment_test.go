@@ -23,6 +23,11 @@ func TestEncryptedEnvironmentIsBoundToItsTask(t *testing.T) {
 	if got, err := DecryptEnvironment(key.Bytes(), retry); err != nil || !slices.Equal(got, entries) {
 		t.Errorf("a retry receives %q, %v", got, err)
 	}
+	child := spec
+	child.Parent, child.Depth = "task-0000000001", 1
+	if got, err := DecryptEnvironment(key.Bytes(), child); err != nil || !slices.Equal(got, entries) {
+		t.Errorf("a task that another task has submitted receives %q, %v", got, err)
+	}
 	for name, change := range map[string]func(*task.Spec){
 		"owner":      func(s *task.Spec) { s.Owner = "bob" },
 		"command":    func(s *task.Spec) { s.Argv = []string{"env"} },

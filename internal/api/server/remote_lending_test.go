@@ -36,3 +36,20 @@ func TestRemoteWorkerLendsItsSlot(t *testing.T) {
 		t.Errorf("the webhook was posted to %s", path)
 	}
 }
+
+// Features that only the master implements must not keep a task from a remote worker.
+func TestRemoteWorkerRunsTasksWithSchedulingFeatures(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.expect(204, "", "admin", "PUT /v1/limits/tenant:*", `{"most":1}`)
+	w := f.register(`{"name":"r","handlers":["remote"],"ttl":"1h","labels":{"disk":"ssd"}}`)
+	for _, fields := range []string{`"unique":"k","successor":true`, `"need":{"tenant:a":1}`, `"constraint":"disk=ssd"`, `"exclusive":true`} {
+		id := f.submit("alice", `{"handler":"remote",`+fields+`}`)
+		job := w.next()
+		if job.Task != id {
+			t.Fatalf("with %s, the worker received %s, want %s", fields, job.Task, id)
+		}
+		w.report(job, `"outcome":"done"`)
+		f.expect(200, `"state":"done"`, "alice", "GET /v1/tasks/"+string(id)+"?wait=1m", "")
+	}
+}
