@@ -72,7 +72,7 @@ func scancel(c *cli.Context, o slurm.Options) error {
 			notef(c, "warning", "%d of the job IDs do not exist", len(f.IDs)-r.found)
 		}
 		if signal == "KILL" {
-			return cancelJobs(ctx, c, q, ids)
+			return cancelJobs(ctx, c, q, ids, o.Has("quiet"))
 		}
 		return forEach(c, ids, func(id slurm.JobID) error { return signalJob(ctx, c, q, id, signal, o) })
 	})
@@ -120,24 +120,18 @@ func forEach(c *cli.Context, ids []slurm.JobID, do func(slurm.JobID) error) (fai
 	return failure
 }
 
-func cancelJobs(ctx context.Context, c *cli.Context, q ops.Queue, ids []slurm.JobID) error {
-	unlessOver := func(err error) error {
-		if errors.Is(err, submit.ErrFinal) || errors.Is(err, ops.ErrNoElements) {
-			return nil
-		}
-		return err
-	}
+func cancelJobs(ctx context.Context, c *cli.Context, q ops.Queue, ids []slurm.JobID, quiet bool) error {
 	var whole ops.Targets
 	failure := forEach(c, ids, func(id slurm.JobID) error {
 		if id.Elements == nil {
 			whole.IDs = append(whole.IDs, id.Task)
 			return nil
 		}
-		s, err := q.Select(ctx, id.Task, id.Elements...)
-		if err == nil {
-			err = q.CancelElements(ctx, s, func(_ string, err error) error { return unlessOver(err) })
-		}
-		return unlessOver(err)
+		return cancelElements(ctx, q, id, func(err error) {
+			if !quiet {
+				notef(c, "warning", "%v", err)
+			}
+		})
 	})
 	if len(whole.IDs) == 0 {
 		return failure
@@ -150,6 +144,31 @@ func cancelJobs(ctx context.Context, c *cli.Context, q ops.Queue, ids []slurm.Jo
 		return err
 	}
 	return failure
+}
+
+// cancelElements cancels the named elements that exist, and calls onMissing for each other selection.
+func cancelElements(ctx context.Context, q ops.Queue, id slurm.JobID, onMissing func(error)) error {
+	s, err := q.Select(ctx, id.Task, id.Elements...)
+	switch half := len(id.Elements) / 2; {
+	case err == nil:
+		err = q.CancelElements(ctx, s, func(_ string, err error) error { return unlessOver(err) })
+	case !errors.Is(err, ops.ErrNoElements):
+	case half == 0:
+		onMissing(err)
+	default: // One missing element fails the whole selection.
+		return errors.Join(
+			cancelElements(ctx, q, slurm.JobID{Task: id.Task, Elements: id.Elements[:half]}, onMissing),
+			cancelElements(ctx, q, slurm.JobID{Task: id.Task, Elements: id.Elements[half:]}, onMissing))
+	}
+	return unlessOver(err)
+}
+
+// unlessOver returns nil for an error that shows that nothing is left to cancel.
+func unlessOver(err error) error {
+	if errors.Is(err, submit.ErrFinal) || errors.Is(err, ops.ErrNoElements) {
+		return nil
+	}
+	return err
 }
 
 func signalJob(ctx context.Context, c *cli.Context, q ops.Queue, id slurm.JobID, signal string, o slurm.Options) error {
