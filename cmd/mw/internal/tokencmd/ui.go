@@ -114,8 +114,8 @@ func uiLogin(c *cli.Context) (connect.Login, error) {
 	if err != nil {
 		return login, err
 	}
-	for _, m := range masters.Masters {
-		login.URL = cmp.Or(login.URL, m.API)
+	if len(masters.Masters) > 0 { // Any client can announce itself as a standby, so a standby's URL gets no token.
+		login.URL = masters.Masters[0].API
 	}
 	isDev := login.URL == "" // The masters of "mw dev" share one API, and do not advertise it.
 	if isDev {
@@ -123,7 +123,7 @@ func uiLogin(c *cli.Context) (connect.Login, error) {
 		login.URL = dev.URL
 	}
 	if login.URL == "" {
-		return login, cmdline.WithHint(errors.New(cmp.Or(masters.Error, "no master serves the HTTP API")), `start "mw master" without --api-listen none, or run "mw login URL"`)
+		return login, cmdline.WithHint(errors.New(cmp.Or(masters.Error, "the active master does not serve the HTTP API")), `start "mw master" without --api-listen none, or run "mw login URL"`)
 	}
 	owner := cmp.Or(caller.From(c.Context).Name, "admin")
 	token := auth.Token{Name: "ui-" + owner, Owner: owner, Role: auth.Admin, Expires: time.Now().Add(12 * time.Hour)}
