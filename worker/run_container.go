@@ -116,7 +116,7 @@ func finishContainer(c *container.Container, image string, end *guard.End) (outO
 		}
 		return false, fmt.Errorf("the container or its %s process ended unexpectedly", c.Argv[0])
 	}
-	end.Usage, end.Signal = report.Usage, report.Signal
+	end.Usage, end.Signal, end.Leftovers = report.Usage, report.Signal, report.Leftovers
 	if report.StartError != "" {
 		err = fmt.Errorf("in the image %s: %s", image, report.StartError)
 	}

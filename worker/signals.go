@@ -11,6 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/attempts"
+	"github.com/mwqueue/mw/internal/container"
 	"github.com/mwqueue/mw/internal/procusage"
 	"github.com/mwqueue/mw/internal/signals"
 	"github.com/mwqueue/mw/task"
@@ -119,6 +120,9 @@ func (c *runningCommand) signal(name, to string) (sent bool, err error) {
 		return false, fmt.Errorf("the worker's system has no signal %s", name)
 	case pid == 0:
 		return false, nil
+	}
+	if err := container.CheckSignal(number); err != nil && c.spec.Image != "" {
+		return false, err
 	}
 	receivers := []int{pid}
 	switch to {

@@ -54,6 +54,7 @@ type Report struct {
 	Signal      syscall.Signal
 	StartError  string // why the command could not be started
 	OutOfMemory bool
+	Leftovers   int // the background processes that were killed when the command exited
 	Usage       procusage.Usage
 }
 

@@ -36,11 +36,22 @@ func IsInit() bool { return os.Getenv(initVariable) != "" }
 // record.
 type Starter func(job *Job, attr *os.ProcAttr) (p *os.Process, exit int, err error)
 
+// forwarded lists the signals that init forwards to the command's process group.
+var forwarded = []os.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2}
+
+// CheckSignal returns an error unless a signal that is sent to the runtime's client reaches the command.
+func CheckSignal(sig syscall.Signal) error {
+	if sig != syscall.SIGKILL && !slices.Contains(forwarded, os.Signal(sig)) {
+		return errors.New("a container receives only the signals HUP, INT, QUIT, KILL, TERM, USR1 and USR2")
+	}
+	return nil
+}
+
 // RunInit runs the first process of a container, and returns the command's exit code. It forwards
 // signals to the command, and kills the command if the worker or the client dies.
 func RunInit(start Starter) int {
 	signals := make(chan os.Signal, 8)
-	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2)
+	signal.Notify(signals, forwarded...)
 	conn, req, err := connect(signals)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "mw: the container cannot reach its worker:", err)
@@ -117,7 +128,7 @@ func run(req *request, start Starter, signals <-chan os.Signal) (r Report) {
 	}()
 	sampler := procusage.Start(func() int { return pid })
 	state, err := p.Wait()
-	r.Usage = sampler.Stop()
+	r.Usage, r.Leftovers = sampler.Stop(), procusage.RunningChildren()
 	killRest(pid)
 	if err != nil {
 		return Report{Code: ExitNotStarted, StartError: err.Error()}

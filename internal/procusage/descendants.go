@@ -34,3 +34,32 @@ func childrenOf(dir string) (pids []string) {
 	}
 	return pids
 }
+
+// RunningChildren returns the number of this process's children for which [KeepsRunning] is true.
+func RunningChildren() (n int) {
+	for _, child := range childrenOf("/proc/self") {
+		if pid, err := strconv.Atoi(child); err == nil && KeepsRunning(pid) {
+			n++
+		}
+	}
+	return n
+}
+
+// KeepsRunning reports whether a process has neither exited nor a pending signal. A command that ends
+// with "kill $!" has stopped its background job itself. The result is false on systems without /proc.
+func KeepsRunning(pid int) bool {
+	status, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
+	for line := range strings.Lines(string(status)) {
+		name, value, _ := strings.Cut(line, ":")
+		value = strings.TrimSpace(value)
+		switch name {
+		case "State":
+			if strings.HasPrefix(value, "Z") || strings.HasPrefix(value, "X") {
+				return false
+			}
+		case "ShdPnd":
+			return strings.Trim(value, "0") == ""
+		}
+	}
+	return err == nil
+}

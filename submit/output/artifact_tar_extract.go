@@ -145,8 +145,6 @@ func (s *saver) saveDir(f File) error {
 	return err
 }
 
-// saveFile writes one regular file. If overwriting is allowed, it writes a temporary file and
-// renames it.
 // saveFile writes to a temporary file first, so that a killed process leaves no partial file under
 // the final name. The temporary name is random, because several processes may share the directory.
 func (s *saver) saveFile(f File, data io.Reader) error {

@@ -1,10 +1,9 @@
 package guard
 
 import (
-	"os"
-	"strconv"
-	"strings"
 	"syscall"
+
+	"github.com/mwqueue/mw/internal/procusage"
 )
 
 // countLeftoversLocked returns the number of processes that the command c, which has exited but is
@@ -32,27 +31,9 @@ func (g *guard) countLeftoversLocked(c *child, leader int) (n int) {
 				continue
 			}
 		}
-		if status, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status"); err == nil && keepsRunning(string(status)) {
+		if procusage.KeepsRunning(pid) {
 			n++
 		}
 	}
 	return n
-}
-
-// keepsRunning reports whether /proc/PID/status describes a process that has neither exited nor a
-// pending signal. A command that ends with "kill $!" has stopped its background job itself.
-func keepsRunning(status string) bool {
-	for line := range strings.Lines(status) {
-		name, value, _ := strings.Cut(line, ":")
-		value = strings.TrimSpace(value)
-		switch name {
-		case "State":
-			if strings.HasPrefix(value, "Z") || strings.HasPrefix(value, "X") {
-				return false
-			}
-		case "ShdPnd":
-			return strings.Trim(value, "0") == ""
-		}
-	}
-	return true
 }

@@ -62,7 +62,8 @@ task was not running. To run a finished task again, use "mw retry".
 
 Examples:
    mw requeue 42
-   mw requeue $MW_TASK_ID`,
+   mw requeue $MW_TASK_ID
+   mw requeue $MW_TASK_ID.$MW_INDEX    # in an array, only this element`,
 		Flags: cmdline.ServiceFlags(),
 		Action: func(c *cli.Context) error {
 			if !c.Args().Present() {
