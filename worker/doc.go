@@ -17,7 +17,7 @@
 //	assignment_changes.go       handles changes to /assign/<instance>
 //	assignment_reader.go        turns a listed assignment into an attempt
 //	slot_state_machine.go       decides what to start, stop and hand back; does no I/O
-//	run_attempt.go              runs one attempt in a pooled goroutine, using one of:
+//	run_attempt.go              runs one attempt in a new goroutine, using one of:
 //	  run_array_range.go        a range of array elements, with one attempt each
 //	  go_handler.go             a Go function
 //	  handler_program.go        an external program that acts as a handler

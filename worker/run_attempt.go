@@ -132,7 +132,7 @@ type attemptEnd struct {
 	fault      error // a problem on this worker prevented the start
 }
 
-// start runs an attempt in a pooled goroutine, which sends the result to the event loop of this
+// start runs an attempt in a new goroutine, which sends the result to the event loop of this
 // instance or of a later instance. It must be called on the event loop.
 func (i *instance) start(live context.Context, a *assignment) {
 	ctx, cancel := context.WithCancelCause(live)

@@ -49,7 +49,9 @@ func (s Shape) Combine(inputs []values.Input) (t *values.Table, names []string, 
 		names = append(names, split(s.Colsep, rows[0])...)
 		inputs[i] = values.Input{Values: slices.Concat(rows[1:]...), Step: inputs[i].Step}
 	}
-	t, err = values.Combine(inputs)
+	if t, err = values.Combine(inputs); err != nil && s.Link {
+		err = fmt.Errorf("--link works like :::+, and %w", err)
+	}
 	return t, names, err
 }
 

@@ -101,6 +101,9 @@ func (r *jobRecorder) remaining(logged map[int]parallel.Job, rerunFailed bool) (
 	changed := 0
 	for position := range r.values {
 		j, found := logged[position+1]
+		if found && !r.isLogged(position, j) {
+			found, changed = false, changed+1
+		}
 		if !found || rerunFailed && !j.Succeeded() {
 			left = append(left, array.Range{First: position, Last: position})
 			continue
@@ -108,12 +111,9 @@ func (r *jobRecorder) remaining(logged map[int]parallel.Job, rerunFailed bool) (
 		if !j.Succeeded() {
 			r.skippedFailures++
 		}
-		if !parallel.SameCommand(j.Command, r.command(position)) {
-			changed++
-		}
 	}
 	if changed > 0 {
-		console.Notef("warning: %d elements are skipped because the job log has their numbers, although it has different commands for them", changed)
+		console.Notef("elements that run because the job log has other values for their numbers: %d", changed)
 	}
 	switch len(left) {
 	case 0:
@@ -122,6 +122,14 @@ func (r *jobRecorder) remaining(logged map[int]parallel.Job, rerunFailed bool) (
 		return nil, nil
 	}
 	return ops.MergeRanges(left), nil
+}
+
+// isLogged reports whether a line of the log belongs to the element. The command may have been corrected
+// since, so it is enough that the line contains the element's values.
+func (r *jobRecorder) isLogged(position int, j parallel.Job) bool {
+	_, row, _ := array.Columns(r.values[position])
+	isAbsent := func(value string) bool { return array.Blank(j.Command, []string{value}) == j.Command }
+	return parallel.SameCommand(j.Command, r.command(position)) || !slices.ContainsFunc(row, isAbsent)
 }
 
 // verdict returns an error if the log has failures that were not run again.
