@@ -191,7 +191,7 @@ func (j *jobBuilder) readGPUType(types []string, count int) {
 	}
 }
 
-// readNodes applies --nodes. Of a range, it takes the minimum.
+// readNodes applies --nodes. It uses the minimum of a range.
 func readNodes(j *jobBuilder, value string) error {
 	least, _, _ := strings.Cut(value, "-")
 	n, err := strconv.Atoi(least)

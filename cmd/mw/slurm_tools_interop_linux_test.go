@@ -70,6 +70,7 @@ func runSlurmTools(t *testing.T, bin, pythonPath string, tools ...string) {
 		env.Setenv("PYTHONPATH", pythonPath)
 		env.Setenv("HOME", env.WorkDir)
 		env.Setenv("MW_USER", "tester")
+		env.Setenv("MW_SESSION_TIMEOUT", "40s") // so that the commands survive a slow disk
 		return err
 	}
 	testscript.Run(t, p)

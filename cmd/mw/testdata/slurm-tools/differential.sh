@@ -74,7 +74,7 @@ run squeue -t nonsense
 run sacct -nu root -o Account%20 -j 1
 run sacct -nu root -o Account%256 '|' tail -1
 run sacct -P -n --format=JobIdRaw,State -j 1
-run sacct -X --parsable2 --clusters all --noheader --format=JobIdRaw,State --starttime "$(date -d yesterday +%FT%H:%M)" --endtime now --name uuid
+run sacct -X --parsable2 --clusters all --noheader --format=JobIdRaw,State --starttime 2020-01-31T09:00 --endtime now --name uuid
 run sacct -j 9.0 --format=Reason --noheader
 run sacct -j 9 -n -X -o nodelist%-256
 run sacct --name=uuid --parsable2 --noheader --format=JobID,JobName,NNodes,NCPUS,ReqMem
@@ -82,7 +82,7 @@ run sacct -o JobID,State,NodeList --parsable2 -j 9 -j 12 -j 15
 run sacct -X -j 1,9,10,11,12,15
 run sacct -j 1,9,10,11,12,15_2
 run sacct -X --noheader --format=jobid,state%20 --job 1,9,12,999
-run sacct -n -j 1,9,10,11 --format JobIDRaw,State,ExitCode -P -S "$(date -d yesterday +%FT%T)" -E "$(date -d tomorrow +%FT%T)"
+run sacct -n -j 1,9,10,11 --format JobIDRaw,State,ExitCode -P -S 2020-01-31T00:00:00 -E 2099-02-01T00:00:00
 run sacct -X -p -j 8 -o jobid,user,partition,timelimit,timelimitraw,submit,start,end,workdir,reqcpus
 run sacct -o nonsense
 
