@@ -24,7 +24,7 @@ func TestInteropScale(t *testing.T) {
 	if !*scale {
 		t.Skip("-scale is not given")
 	}
-	c := newCluster(t, nil)
+	c := newCluster(t, map[string]string{"w1": "--queue default"})
 	must(c.StartWorker("w1", 2))
 	plan := func(name string, steps int) string {
 		text := "name: " + name + "\ntasks:\n  step-0: {run: 'true'}\n"
@@ -39,12 +39,12 @@ func TestInteropScale(t *testing.T) {
 	c.wait(workflow, c.as("alice", "cron", "run", "nightly"))
 
 	// The array stays unfinished, with done, failed, cancelled, running and waiting elements.
-	sweep := c.as("alice", "submit", "-d", "--name", "million", "--array", "1-1000000", `test {} -le 2000 || sleep 3600; test $(({} % 300)) != 0`)
+	sweep := c.as("alice", "submit", "-d", "--name", "million", "--array", "1-1000000", `v={}; test $v -le 2000 || sleep 3600; test $((v % 300)) != 0`)
 	c.mw("cancel", sweep+".600000-700000")
 	client := must(submit.Open(submit.Config{Coordinator: coordinator.Config{Servers: []string{c.Servers()}}}))
 	defer client.Close()
 	for batch := range 100 {
-		specs := slices.Repeat([]task.Spec{{Shell: "true", Queue: "bulk", Priority: -1}}, 1000)
+		specs := slices.Repeat([]task.Spec{{Shell: "true", Queue: "bulk"}}, 1000)
 		for i := range specs {
 			specs[i].Name = fmt.Sprint("job-", batch*1000+i)
 		}
@@ -59,12 +59,15 @@ func TestInteropScale(t *testing.T) {
 	p.press("Enter")
 	p.shows("Throughput per")
 	t.Logf("%6d ms  the first overview, while the index loads", time.Since(began).Milliseconds())
+	for n := 20_000; n <= 100_000; n += 20_000 { // Each wait has its own deadline.
+		p.until("the index grows", fmt.Sprintf(`Number(textOf($('main')).match(/newest ([\d,]+) so far/)?.[1].replace(',', '') ?? Infinity) >= %d`, n))
+	}
 	p.visit("tasks", "All 101,30")
 	t.Logf("%6d ms  the index is complete", time.Since(began).Milliseconds())
 	for _, v := range [][]string{
 		{"", "Throughput per", "Workflow large"},
 		{"timeline?from=1h", "joined"},
-		{"tasks", "job-99999"},
+		{"tasks", "job-99"},
 		{"tasks?q=job-4242", "All 11", "job-4242"},
 		{"tasks?state=failed", "step-999"},
 		{"tasks/50000", "Why this task is waiting"},

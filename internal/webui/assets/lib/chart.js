@@ -15,7 +15,7 @@ export function Chart({title, times, series, format, least = 1, onZoom}) {
     if (width === 0) return;
     const axis = {stroke: color('muted'), font: '11px ' + getComputedStyle(document.body).fontFamily, ticks: {show: false}, grid: {stroke: color('line'), width: 1}};
     plot.current = new uPlot({
-      width, height, padding: [10, 22, 0, 0], legend: {show: false},
+      width, height, padding: [10, 30, 0, 0], legend: {show: false},
       cursor: {y: false, points: {size: 6}, drag: {setScale: false}},
       scales: {y: {range: (_, min, max) => [0, Math.max(max ?? 0, least) * 1.08]}},
       axes: [

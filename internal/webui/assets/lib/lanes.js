@@ -90,10 +90,10 @@ function Drawing({data, width}) {
           ${bar.height >= 16 && bar.width > 24 && !bar.count && html`<text x=${bar.x + 6} y=${bar.y + 14}>${barLabel(bar)}</text>`}
         </g>`)}
         ${lane.marks.map(mark => {
-          const at = x(Date.parse(mark.at)), before = mark.kind === 'joined' ? at > left + 50 : at > right - mark.kind.length * 6;
+          const at = x(Date.parse(mark.at)), before = mark.kind === 'joined' ? at > left + 50 : at > right - 20 - mark.kind.length * 6;
           return html`<g class="mark ${toneOf(mark.kind)}" onMouseMove=${hover([lane.worker + ' ' + markText(mark), clock(mark.at)], lane.y + lane.height - 16)}>
             <line x1=${at} x2=${at} y1=${lane.y + 3} y2=${lane.y + lane.height - 3} />
-            ${lane.marks.length <= 4 && html`<text x=${at + (before ? -6 : 14)} y=${lane.y + lane.height / 2 + 4} text-anchor=${before ? 'end' : 'start'}>${mark.kind}</text>`}
+            ${lane.marks.length <= 4 && html`<text x=${at + (before ? -6 : mark.kind === 'died' ? 26 : 6)} y=${lane.y + lane.height / 2 + 4} text-anchor=${before ? 'end' : 'start'}>${mark.kind}</text>`}
           </g>`;
         })}
       </g>`)}
