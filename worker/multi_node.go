@@ -73,10 +73,12 @@ func (w *Worker) runOnNodes(live, ctx context.Context, a *attempt, deadline time
 
 	var r task.Attempt
 	err := a.gatherNodes(running, members)
-	started := err == nil
-	if started {
+	switch {
+	case err == nil:
 		r, err = w.runCommand(live, running, a, deadline)
-	} else {
+	case errors.Is(err, ErrTimedOut): // This worker is not at fault.
+		r, err = task.Attempt{Outcome: task.OutcomeTimedOut, Error: "the other nodes were not ready in time"}, nil
+	default:
 		r, err = launchFailure(context.Cause(running), err)
 	}
 	cause := context.Cause(ctx)

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -29,6 +30,22 @@ func TestWorkersNeeded(t *testing.T) {
 	} {
 		if got := WorkersNeeded(tt.groups, tt.spare, template, now, 10); got != tt.want {
 			t.Errorf("%s: got %d workers, want %d", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestWorkersNeededForMultiNodeTasks(t *testing.T) {
+	template := task.Registration{Slots: 2}
+	for _, c := range []struct{ count, spare, most, want int }{
+		{count: 1, most: 9, want: 3},
+		{count: 2, most: 9, want: 3}, // the tasks share the workers
+		{count: 3, most: 5, want: 3}, // the third task cannot get all of its nodes
+		{count: 1, spare: 1, most: 2, want: 2},
+		{count: 1, most: 2, want: 0},
+	} {
+		spare := slices.Repeat([]task.Registration{template}, c.spare)
+		if got := WorkersNeeded([]Group{{Nodes: 3, Count: c.count}}, spare, template, time.Time{}, c.most); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
 		}
 	}
 }
