@@ -19,9 +19,9 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-const srunHelp = `Inside a job, starts a step: one process per rank, on the job's nodes. Steps that
-run concurrently share the job's CPUs and GPUs. Signals are forwarded to the
-ranks. The exit code is the highest of their codes, or 128+n for signal n.
+const srunHelp = `Inside a job, starts a step: one process per rank, on the job's nodes. Steps
+that run concurrently share the job's CPUs and GPUs. Signals are forwarded to
+the ranks. The exit code is the highest of their codes, or 128+n for signal n.
 
 Outside a job, submits a job for the step and waits for it. With --pty, or if
 stdin is a file or a pipe, srun connects directly to the job's first worker.
