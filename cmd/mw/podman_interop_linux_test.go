@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"testing"
 
 	"github.com/mwqueue/mw/zkserver/reference"
@@ -12,5 +13,17 @@ func TestInteropPodman(t *testing.T) {
 	reference.Interop(t)
 	reference.Install(t, "/usr/bin/podman", "podman", "runc")
 	reference.Install(t, "/usr/share/doc/busybox-static", "busybox-static")
-	testscript.Run(t, scripts("testdata/podman"))
+	// Podman's cleanup process rejects a run directory of over 50 characters, and each run then takes 20 s.
+	runRoot, err := os.MkdirTemp("/tmp", "mw-podman-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(runRoot) })
+	params := scripts("testdata/podman")
+	setup := params.Setup
+	params.Setup = func(env *testscript.Env) error {
+		env.Setenv("RUN_ROOT", runRoot)
+		return setup(env)
+	}
+	testscript.Run(t, params)
 }
