@@ -249,6 +249,7 @@ func (w *Worker) runShare(ctx context.Context, a *attempt) (fault error) {
 	end := gang.Share{End: gang.Left}
 	switch cause := context.Cause(running); {
 	case r.Outcome == task.OutcomeFailed, r.Outcome == task.OutcomeDone:
+		r.Declined = false // A share cannot move to another worker.
 		end.End, end.Error = gang.Failed, a.mask.Excerpt(failureText(&r))
 	case cause == errShareEnded:
 		end.End = gang.Stopped
