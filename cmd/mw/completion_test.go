@@ -20,7 +20,7 @@ var completed = []struct {
 	want string
 }{
 	{"mw su", "only submit"},
-	{"mw submit --de", "only --detach"},
+	{"mw submit --det", "only --detach"},
 	{"mw --servers a:2181,b:2181 cron a", "only add"},
 	{"mw cron add nightly now --overlap=", "only queue replace skip"},
 	{"mw ps --output=js", "only json jsonl"},

@@ -43,7 +43,7 @@ func TestNormalizeShortFlags(t *testing.T) {
 func TestTrailingHelpWorksForEveryCommand(t *testing.T) {
 	app := newApp()
 	for _, c := range everyCommand(app.Commands) {
-		if c.Hidden || len(c.Subcommands) > 0 {
+		if c.Hidden || c.SkipFlagParsing || len(c.Subcommands) > 0 { // Slurm's commands parse their own options.
 			continue
 		}
 		want := cmp.Or(c.HelpName, "mw "+c.Name) + " --help"
