@@ -66,7 +66,7 @@ type entry struct {
 	id                        task.ID
 	name, command             string
 	kind, owner, queue, state string // The state of an assigned task is "waiting"; see index.active.
-	how                       string // how the last attempt failed; visible to everybody
+	how                       string // how the last attempt failed; public
 	cause                     string // why the last attempt failed; private
 	submitted, starts, ended  millis
 	again                     millis

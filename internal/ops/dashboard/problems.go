@@ -28,7 +28,7 @@ type ClusterProblem struct {
 	Title    string    `json:"title"`
 	Detail   string    `json:"detail,omitempty"`
 	At       time.Time `json:"at,omitzero"`
-	Count    int       `json:"count,omitempty" doc:"The number of tasks that failed in the same way. The name is that of the newest task."`
+	Count    int       `json:"count,omitempty" doc:"The number of tasks that failed in the same way. The field name holds the ID of the newest task."`
 }
 
 // ClusterProblems lists the current problems, the most important first.

@@ -55,7 +55,7 @@ export const Notice = ({tone = 'warning', title, children}) => html`<div class="
   <${Icon} name=${tone} /><div>${title && html`<strong>${title}</strong>`}${children}</div>
 </div>`;
 
-// Pending stands in for the data of a poll that has not arrived or has failed.
+// Pending is displayed while a poll has no data, and shows the poll's error.
 export const Pending = ({poll}) => poll.error
   ? html`<${Notice} tone="failed">${poll.error.message}<//>`
   : html`<p class="empty loading">Loading…</p>`;
