@@ -58,7 +58,7 @@ func TestFlagsRoundTripThroughWorkflowFile(t *testing.T) {
 		{"--unique", "u", "--debounce", "5s", "--max-delay", "1m", "true"},
 		{"--unique", "u", "--successor", "true"},
 		{"--each-from", "7", "echo {name}"},
-		{"--image", "python:3.12", "true"},
+		{"--image", "python:3.12", "--nodes", "2", "true"},
 		{"--unique", "u", "--in", "2h", "--at-most-once", "--handler", "resize", `{"width":100}`},
 		{"--input", "a,b", "--input", "c d", "--inherit-files", "true"},
 	} {
