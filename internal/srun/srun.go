@@ -279,7 +279,7 @@ func (s *session) launch(key step.PrivateKey, targets []step.Target, stdin io.Re
 			}
 		}
 	}
-	if err = cmp.Or(err, out.close()); s.hasTerminal {
+	if err = cmp.Or(err, run.StdinError(), out.close()); s.hasTerminal {
 		failures = strings.ReplaceAll(failures, "\n", "\r\n")
 	}
 	fmt.Fprint(s.Stderr, failures)

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -47,7 +48,8 @@ type Run struct {
 	// Events is closed when all nodes have finished or are lost. The caller must receive all events.
 	Events <-chan Event
 
-	nodes []*connection
+	nodes    []*connection
+	stdinErr atomic.Pointer[error]
 }
 
 type connection struct {
@@ -173,11 +175,24 @@ func (r *Run) copyStdin(stdin io.Reader) {
 		if size > 0 {
 			broadcast(buffer[:size])
 		}
-		if err != nil {
+		switch {
+		case err == io.EOF, errors.Is(err, syscall.EBADF): // nohup leaves an unreadable stdin
 			broadcast(nil)
+			return
+		case err != nil: // The ranks must not mistake a part of the input for all of it.
+			r.stdinErr.Store(new(fmt.Errorf("read stdin: %w", err)))
+			r.Signal(syscall.SIGKILL)
 			return
 		}
 	}
+}
+
+// StdinError returns the error with which reading stdin has failed, or nil. Such an error kills the ranks.
+func (r *Run) StdinError() error {
+	if err := r.stdinErr.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
 // Signal sends a signal to the process groups of all ranks.

@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
+	"testing/iotest"
 )
 
 // startAgent serves steps for the holder of the returned key.
@@ -73,6 +75,17 @@ func TestUnreadStdinDoesNotDelaySignals(t *testing.T) {
 	run.Signal(syscall.SIGTERM)
 	if got, want := transcript(run), []string{"0 exit 143"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestStdinErrorIsNotTheEndOfInput(t *testing.T) {
+	stdin := io.MultiReader(strings.NewReader("part"), iotest.ErrReader(syscall.EIO))
+	run, err := Start(t.Context(), nil, []Target{shellTarget(Endpoint{}, 0, "exec wc -c")}, stdin)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := transcript(run), []string{"0 exit 137"}; !slices.Equal(got, want) || run.StdinError() == nil {
+		t.Errorf("got %q and the error %v, want %q and an error", got, run.StdinError(), want)
 	}
 }
 
