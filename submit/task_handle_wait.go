@@ -380,6 +380,9 @@ func (r Result) Explain() string {
 	case task.StatusTimedOut:
 		return fmt.Sprintf("%s timed out", r.ID)
 	case task.StatusCancelled:
+		if strings.HasPrefix(r.Last.Error, "replaced by ") { // by a debounced submit
+			return fmt.Sprintf("%s was cancelled: %s", r.ID, r.Last.Error)
+		}
 		return fmt.Sprintf("%s was cancelled", r.ID)
 	case task.StatusExpired:
 		return fmt.Sprintf("%s expired: it did not finish before its deadline", r.ID)

@@ -43,7 +43,7 @@ type FailureGroup struct {
 	Count    int      `json:"count"`
 	How      string   `json:"how"`
 	Exit     int      `json:"exit,omitempty"`
-	Text     string   `json:"text,omitempty"`     // The last line on stderr, with {} for the element's value.
+	Text     string   `json:"text,omitempty"`     // The last line on stderr, with {} for the element's value if the group has several elements.
 	Variants int      `json:"variants,omitempty"` // The number of distinct lines, of which the Text field is one example. Set only in [Failures].Groups.
 	Elements []string `json:"elements"`           // The first 1,000 ranges.
 }
@@ -71,7 +71,11 @@ func (d Direct) ElementFailures(ctx context.Context, id task.ID) (*Failures, err
 		return nil, err
 	}
 	f, err := a.Failures(ctx)
+	positions := make(map[string]int) // of the elements that are alone in a group, by name
 	view := func(w submit.Failure) FailureGroup {
+		if w.Count() == 1 {
+			positions[newSelection(a).Name(w.Elements[0])] = w.Elements[0].First
+		}
 		return FailureGroup{Count: w.Count(), How: w.How, Exit: w.Exit, Text: w.Text, Elements: views(w.Elements[:min(len(w.Elements), maxFailureRanges)], newSelection(a).Name)}
 	}
 	v := &Failures{Failed: f.Failed, Looked: f.Looked, Others: f.Others, Ungrouped: f.Looked}
@@ -106,7 +110,44 @@ func (d Direct) ElementFailures(ctx context.Context, id task.ID) (*Failures, err
 	for _, g := range v.Groups {
 		v.Ungrouped -= g.Count
 	}
+	restoreLines(ctx, a, positions, v.Ways, v.Groups)
 	return v, err
+}
+
+// restoreLines gives each group of one element its original line, which has the element's value
+// instead of {}. A group stays unchanged if the element's output cannot be read in time.
+func restoreLines(ctx context.Context, a *submit.Array, positions map[string]int, lists ...[]FailureGroup) {
+	groups := make(map[int][]*FailureGroup)
+	var wanted []array.Range
+	for _, list := range lists {
+		for i, g := range list {
+			if g.Count == 1 && strings.Contains(g.Text, "{}") {
+				at := positions[g.Elements[0]]
+				groups[at], wanted = append(groups[at], &list[i]), append(wanted, array.Range{First: at, Last: at})
+			}
+		}
+	}
+	if len(wanted) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, rareFailuresTimeout)
+	defer cancel()
+	_, _ = a.Outputs(ctx, MergeRanges(wanted), func(e submit.Element, _, stderr io.Reader) error {
+		line, err := failureLine(e, stderr)
+		if err == nil && line != "" {
+			for _, g := range groups[e.Position] {
+				g.Text = line
+			}
+		}
+		return err
+	})
+}
+
+// failureLine returns the last line of an element's stderr, or else the element's error.
+func failureLine(e submit.Element, stderr io.Reader) (string, error) {
+	_, skipErr := io.CopyN(io.Discard, stderr, max(0, e.StderrBytes-maxFailureLine))
+	tail, readErr := io.ReadAll(stderr)
+	return cmp.Or(LastLine(string(tail)), e.Error), cmp.Or(skipErr, readErr)
 }
 
 // rareFailures returns the causes of the failed elements that are not among the common causes in
@@ -140,11 +181,10 @@ func rareFailures(ctx context.Context, a *submit.Array, f submit.Failures) (rare
 		}
 	}
 	_, _ = a.Outputs(ctx, MergeRanges(wanted), func(e submit.Element, _, stderr io.Reader) error {
-		_, skipErr := io.CopyN(io.Discard, stderr, max(0, e.StderrBytes-maxFailureLine))
-		tail, readErr := io.ReadAll(stderr)
+		line, readErr := failureLine(e, stderr)
 		value, err := a.Value(ctx, e.Position)
-		if err = cmp.Or(skipErr, readErr, err); err == nil {
-			text := array.Unfill(cmp.Or(LastLine(string(tail)), e.Error), *a.Spec.Array, e.Position, value)
+		if err = cmp.Or(readErr, err); err == nil {
+			text := array.Unfill(line, *a.Spec.Array, e.Position, value)
 			rare = append(rare, submit.Failure{How: e.How(), Exit: e.Exit, Text: text, Elements: []array.Range{{First: e.Position, Last: e.Position}}})
 		}
 		return err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/mwqueue/mw/internal/audit"
 	"github.com/mwqueue/mw/submit"
@@ -25,6 +26,12 @@ func (d Direct) Edit(ctx context.Context, targets Targets, e task.Edit, report f
 	if len(ids) == 0 {
 		return nil
 	}
+	if err := d.checkRemovals(ctx, ids, e.Without); err != nil {
+		return err
+	}
+	if slices.Contains(e.Without, task.GPUs) { // A share of a GPU is stored under another name.
+		e.Without = append(slices.Clone(e.Without), task.MilliGPUs)
+	}
 	answered := confirmations(ctx, targets, report)
 	entry := audit.ForTasks(task.ControlEdit, ids...)
 	entry.Detail = settingsText(e)
@@ -34,6 +41,39 @@ func (d Direct) Edit(ctx context.Context, targets Targets, e task.Edit, report f
 		}
 		return d.editNamed(ctx, ids, e, answered)
 	})
+}
+
+// checkRemovals returns an error unless each name is a resource or worker label of at least one of the
+// tasks or of their steps, so that a typo does not look like success.
+func (d Direct) checkRemovals(ctx context.Context, ids []task.ID, names []string) error {
+	missing := slices.Clone(names)
+	for batch := range slices.Chunk(ids, retryBatch) {
+		if len(missing) == 0 {
+			break
+		}
+		tasks, err := d.Specs(ctx, batch)
+		if err != nil {
+			return fmt.Errorf("edit: %w", err)
+		}
+		for _, t := range tasks {
+			members := []submit.Task{t}
+			if t.Spec.Workflow != nil {
+				if members, err = d.Client.Steps(ctx, t.ID); err != nil {
+					return fmt.Errorf("edit: %w", err)
+				}
+			}
+			for _, m := range members {
+				missing = slices.DeleteFunc(missing, func(name string) bool {
+					_, isLabel := m.Spec.On[name]
+					return isLabel || m.Spec.Needs[name] != 0 || name == task.GPUs && m.Spec.Needs[task.MilliGPUs] != 0
+				})
+			}
+		}
+	}
+	if len(missing) > 0 {
+		return InvalidError(fmt.Sprintf("no selected task or waiting step has the resource or worker label %.40q, so nothing was changed", missing[0]))
+	}
+	return nil
 }
 
 // editNamed edits tasks that may be workflows.

@@ -31,6 +31,9 @@ type Submitter[R any] struct {
 
 	// Failed reports whether a task has finished without success, counting its retries.
 	Failed func(context.Context, task.ID) (bool, error)
+
+	// Reused, if set, is called for each returned child of an earlier attempt. Calls may be concurrent.
+	Reused func(task.ID)
 }
 
 // Submit submits one task, array or workflow with the given function. For an array, e holds its elements.
@@ -114,12 +117,20 @@ func (c Submitter[R]) findOrCreate(ctx context.Context, spec task.Spec, create f
 			return ref, err
 		}
 		id, joined := c.Joined(ref)
-		if !joined || runsAtMostOnce(spec) {
+		if !joined {
 			return ref, nil
 		}
-		if failed, err := c.Failed(ctx, id); err != nil || !failed {
-			return ref, err
+		if !runsAtMostOnce(spec) {
+			if failed, err := c.Failed(ctx, id); err != nil {
+				return ref, err
+			} else if failed {
+				continue
+			}
 		}
+		if c.Reused != nil {
+			c.Reused(id)
+		}
+		return ref, nil
 	}
 }
 

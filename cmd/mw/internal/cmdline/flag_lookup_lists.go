@@ -70,7 +70,9 @@ func FlagHelp(f cli.Flag) string {
 		usage = strings.ReplaceAll(usage, "`", "")
 		value = " " + value
 	}
-	if def := doc.GetDefaultText(); doc.TakesValue() && def != "" && def != `""` {
+	if def := doc.GetDefaultText(); def == "required" {
+		usage += " (required)"
+	} else if doc.TakesValue() && def != "" && def != `""` {
 		usage += fmt.Sprintf(" (default: %s)", strings.Trim(def, `"`))
 	}
 	if vars := doc.GetEnvVars(); len(vars) > 0 {

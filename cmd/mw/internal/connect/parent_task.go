@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/parent"
 	"github.com/mwqueue/mw/internal/parent/children"
@@ -43,6 +44,9 @@ func childrenOf[R any](q parentQueue, refOf func(R) ops.Ref) children.Submitter[
 		Failed: func(ctx context.Context, id task.ID) (bool, error) {
 			o, err := q.Outcome(ctx, id)
 			return o.Failed(), err
+		},
+		Reused: func(id task.ID) {
+			console.Notef("reusing %s, which an earlier attempt of this task submitted; to run the command again, set MW_NO_PARENT=1", id)
 		},
 	}
 }

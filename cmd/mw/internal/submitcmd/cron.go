@@ -207,6 +207,6 @@ func newScheduleJSON(s ops.Schedule) scheduleJSON {
 
 // scheduleFlags returns the flags of "mw submit" that also apply to a recurring task.
 func scheduleFlags() []cli.Flag {
-	excluded := []string{"id-only", "each-from", "after-each", "dry-run", "schema", "ordered", "tag", "detach", "wait-if-full", "follow", "fetch", "inherit-files", "stdin", "name", "key", "key-for", "unique", "debounce", "max-delay", "successor", "at", "in", "after", "after-any", "after-failed"}
+	excluded := []string{"id-only", "each-from", "after-each", "dry-run", "schema", "ordered", "tag", "detach", "wait-if-full", "follow", "pty", "fetch", "inherit-files", "stdin", "name", "key", "key-for", "unique", "debounce", "max-delay", "successor", "at", "in", "after", "after-any", "after-failed"}
 	return slices.DeleteFunc(SubmitCommand().Flags, func(f cli.Flag) bool { return slices.Contains(excluded, f.Names()[0]) })
 }

@@ -108,7 +108,7 @@ func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec 
 		}
 		return foreground.Detach(c, a.Ref)
 	}
-	if a.Joined {
+	if a.Joined && spec.Key != "" { // A reused child task has its own notice.
 		console.Notef("%s with this key already exists; nothing new was submitted", a.ID)
 	}
 	p := &foreground.ElementPrinter{Client: client, Elements: a, Ordered: c.Bool("ordered"), Tag: c.Bool("tag"), ShowValues: len(spec.Array.Values) > 0, Record: record}

@@ -1,6 +1,7 @@
 package taskcmd
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -14,14 +15,15 @@ import (
 // EditCommand returns the "mw edit" command.
 func EditCommand() *cli.Command {
 	states := []string{submit.StateWaiting, submit.StateHeld}
-	sel := selector{states: states, defaultStates: states, prompt: "Edit them"}
+	sel := selector{states: states, defaultStates: states, needsName: true, prompt: "Edit them"}
 	return &cli.Command{
 		Name:      "edit",
 		Usage:     "change the priority, start, queue or resources of waiting tasks",
 		UsageText: "mw edit [flags] ID…\n   mw edit [flags] --state STATE | --name NAME | --queue NAME | --all",
 		Description: `Changes waiting or held tasks, which keep their IDs. Each ID is printed once the
 new values are in effect. The exit code is 1 if a task had already started or
-finished.
+finished. It is an error if --name or --label matches no waiting or held task,
+or if no selected task has a name that --without gives.
 
 An array with running elements accepts only a new priority. For a workflow, a
 start time applies to the workflow, and other values apply to its waiting steps.
@@ -37,6 +39,9 @@ Examples:
 				return err
 			}
 			return sel.run(c, nil, func(client ops.Queue, selected selection) error {
+				if len(selected.IDs) == 0 && (c.IsSet("name") || c.IsSet("label")) {
+					return &cmdline.Failure{Err: errors.New("no waiting or held task matches, so nothing was changed"), Code: 1}
+				}
 				_, err := request(c, client, task.ControlEdit, selected.Targets, func(report func(task.ID, error)) error {
 					return client.Edit(c.Context, selected.Targets, e, report)
 				})

@@ -42,7 +42,8 @@ would interpret as formulas are prefixed with an apostrophe (').
 
 With a filter, the results of all matching tasks are printed, oldest first.
 key=K, --with-retries and filters other than --state count retries ("mw retry"):
-an array and its retries form one table.
+an array and its retries form one table. With --with-retries, the ID can also
+name a retry or a resumed step.
 
 Examples:
    id=$(mw submit --detach 'date > $MW_RESULT'); mw wait $id; mw results $id
@@ -87,6 +88,9 @@ func showResults(c *cli.Context, client ops.Queue, id task.ID, format string) er
 		}
 	}
 	if s, err := client.Select(c.Context, id); err == nil {
+		if s, err = widenRetry(c.Context, client, s, c.Bool("with-retries") && !hasFilters(c)); err != nil {
+			return err
+		}
 		return elementSelection{s, client}.results(c, format)
 	} else if !errors.Is(err, submit.ErrNoArray) && !errors.Is(err, submit.ErrNoTask) {
 		return err

@@ -110,10 +110,14 @@ func showStatus(c *cli.Context, client ops.Queue, selected selection, id task.ID
 	if err := printStatus(c.App.Writer, t, c.Bool("env")); err != nil {
 		return err
 	}
-	if failures == nil {
-		return printSteps(c.App.Writer, t.Task, steps)
+	switch {
+	case failures != nil:
+		return printElementFailures(c, t.Task, failures)
+	case t.Spec.StepOf != "" && t.Group == ops.GroupFailed:
+		_, err := fmt.Fprintf(c.App.Writer, "\n%s\n", resumeHint(t.Spec.StepOf))
+		return err
 	}
-	return printElementFailures(c, id, failures)
+	return printSteps(c.App.Writer, t.Task, steps)
 }
 
 // mainReason formats the most important reason why the task is waiting, if there is any.

@@ -83,8 +83,10 @@ func (d *statusSummary) add(t ops.Task) {
 	if string(t.Last.Outcome) == t.State {
 		how = t.Last.How()
 	}
-	if text = array.Blank(cmp.Or(text, t.Last.Error), distinctiveWords(t.Spec)); t.Elements != nil {
+	line := cmp.Or(text, t.Last.Error)
+	if text = array.Blank(line, distinctiveWords(t.Spec)); t.Elements != nil {
 		text = view.CountsText(*t.Elements)
+		line = text
 	}
 	key := ops.FailureKey(how, text)
 	group := d.groups[key]
@@ -93,8 +95,10 @@ func (d *statusSummary) add(t ops.Task) {
 			d.others++
 			return
 		}
-		group = &failureGroup{how: how, text: text}
+		group = &failureGroup{how: how, text: line} // A single failure shows its real line.
 		d.groups[key] = group
+	} else if group.count == 1 {
+		group.text = text
 	}
 	if hash := maphash.String(d.seed, how+"\n"+text); !d.seen[hash] {
 		d.seen[hash] = true
@@ -238,7 +242,7 @@ func printFailures(c *cli.Context, idHeading string, rows []failureGroup) error 
 }
 
 // printElementFailures prints the failure groups of an array, and the command that retries them.
-func printElementFailures(c *cli.Context, id task.ID, f *ops.Failures) error {
+func printElementFailures(c *cli.Context, t ops.Task, f *ops.Failures) error {
 	out := c.App.Writer
 	var rows []failureGroup
 	for _, group := range f.Groups {
@@ -257,8 +261,10 @@ func printElementFailures(c *cli.Context, id task.ID, f *ops.Failures) error {
 	case f.Looked < f.Failed:
 		fmt.Fprintf(out, "workers have records for only %d of the %d failed elements\n", f.Looked, f.Failed)
 	}
-	hint := view.RetryHint(id, f.Cancelled)
-	if len(f.Groups) > 1 {
+	hint := view.RetryHint(t.ID, f.Cancelled)
+	if t.Spec.StepOf != "" { // A retry of the elements would leave the dependent steps skipped.
+		hint = resumeHint(t.Spec.StepOf)
+	} else if len(f.Groups) > 1 {
 		if text, all := firstRanges(f.Groups[0]); all {
 			hint += fmt.Sprintf(", \"mw retry %s\" retries only the first group", text)
 		}

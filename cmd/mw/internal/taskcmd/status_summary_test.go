@@ -51,3 +51,18 @@ func TestFirstNamesFitTheirColumn(t *testing.T) {
 		t.Errorf("incomplete list = %s, want a trailing ellipsis", got)
 	}
 }
+
+func TestSummaryShowsTheRealLineOfASingleFailure(t *testing.T) {
+	failed := ops.Task{Spec: task.Spec{Argv: []string{"convert", "a.png"}}}
+	failed.Group, failed.Last.Stderr = ops.GroupFailed, task.Tail("a.png: bad header")
+	d := newStatusSummary()
+	d.add(failed)
+	if len(d.groups) != 1 {
+		t.Fatalf("got %d groups, want 1", len(d.groups))
+	}
+	for _, group := range d.groups {
+		if want := "a.png: bad header"; group.text != want {
+			t.Errorf("got %q, want %q", group.text, want)
+		}
+	}
+}

@@ -83,10 +83,16 @@ func printSteps(w io.Writer, workflow ops.Task, steps []ops.Step) error {
 		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\n", console.Sanitize(console.Abbreviate(s.Name, 40)), s.Task.ID.Short(),
 			console.Sanitize(console.Abbreviate(view.StateText(s.Task, now), 20)), took, console.Sanitize(stepDetails(s)))
 	}
-	if workflow.Group == ops.GroupFailed || workflow.Group == ops.GroupClosed {
-		fmt.Fprintf(tw, "\n\"mw resume %s\" reruns what did not succeed\n", workflow.ID.Short())
+	isReplaced := strings.HasPrefix(workflow.Last.Error, "replaced by ") // by a debounced submit
+	if workflow.Group == ops.GroupFailed || workflow.Group == ops.GroupClosed && !isReplaced {
+		fmt.Fprintf(tw, "\n%s\n", resumeHint(workflow.ID))
 	}
 	return tw.Flush()
+}
+
+// resumeHint names the command that completes an unsuccessful workflow.
+func resumeHint(workflow task.ID) string {
+	return fmt.Sprintf(`"mw resume %s" reruns what did not succeed`, console.Sanitize(workflow.Short()))
 }
 
 func stepDetails(s ops.Step) string {

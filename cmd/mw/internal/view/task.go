@@ -38,7 +38,7 @@ func ReasonText(r ops.Reason, now time.Time) string {
 	if !r.Since.IsZero() {
 		text += " " + console.FormatAge(r.Since, now) + " ago"
 	}
-	if r.Remedy != "" {
+	if r.Remedy != "" && !strings.Contains(text, "("+r.Remedy) { // The text may name a more exact command.
 		text += " (" + r.Remedy + ")"
 	}
 	return text
