@@ -31,9 +31,12 @@ PROCESSES     := compat mwtest zkserver/programs zkserver/storm zkserver/suites
 NO_GOROUTINES := boottime compat/api httpguard jobscript master/arrays master/board master/schedule machine task task/array task/timetable \
 	taskfile values worker/gpu zkserver/apache zkserver/backup zkserver/certs zkserver/command zkserver/ensemble/commands \
 	zkserver/ensemble/membership zkserver/ensemble/raftlog zkserver/serverlist zkserver/session zkserver/snapshot \
-	zkserver/storm/history zkserver/txn zkserver/wal zkserver/watch zkserver/wire zkserver/zoocfg
+	zkserver/storm/history zkserver/txn zkserver/wal zkserver/watch zkserver/wire zkserver/zoocfg \
+	internal/allocation internal/autoscale/ticket internal/bulk internal/constraint internal/cpusteal internal/crontab internal/ctxtime \
+	internal/hookhealth internal/hostlist internal/inputs internal/keylimit internal/localzone internal/mask internal/owners internal/parallel \
+	internal/retries internal/signals internal/taskcounter internal/testenv internal/webhook internal/workerhealth internal/workflow
 
-.PHONY: help build install uninstall dist dist-test test long race lint test-python interop demo chaos deaths failover storm sim bench bench-queue bench-python bench-ensemble fuzz
+.PHONY: help build install uninstall dist dist-test test long race race-compile lint test-python interop demo chaos deaths failover storm sim bench bench-queue bench-python bench-ensemble fuzz
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
@@ -64,9 +67,14 @@ long: build ## run the slow tests, whose names start with TestLong
 	$(FAST_COMPILE) go test $(DEFAULT_GOGC) -vet=off $(PARALLEL) -timeout 15m -run '^TestLong' \
 		$$(grep -rl '^func TestLong' --include=*_test.go $(SLOWEST) . | xargs -n1 dirname)
 
+RACE_PACKAGES = $$(go list $(PKG) | grep -vxFf <(printf 'github.com/mwqueue/mw/%s\n' $(PROCESSES) $(NO_GOROUTINES)) || go list $(PKG))
+
 race: ## run the short, concurrent tests under the race detector
-	$(FAST_COMPILE) CGO_ENABLED=1 go test $(DEFAULT_GOGC) -race -short -vet=off $(PARALLEL) -timeout 10m -skip '^Test(Script$$|Manual$$|Long)' \
-		$$(go list $(PKG) | grep -vxFf <(printf 'github.com/mwqueue/mw/%s\n' $(PROCESSES) $(NO_GOROUTINES)) || go list $(PKG))
+	$(FAST_COMPILE) CGO_ENABLED=1 go test $(DEFAULT_GOGC) -race -short -vet=off $(PARALLEL) -timeout 10m -skip '^Test(Script$$|Manual$$|Long)' $(RACE_PACKAGES)
+
+# Fills the build cache for `make race`, without linking or running the tests.
+race-compile:
+	$(FAST_COMPILE) CGO_ENABLED=1 go list -race -test -export $(RACE_PACKAGES) > /dev/null
 
 # The dependencies of bench/peers are compiled only for checking. Disabling inlining halves their compile time.
 PEERS := -gcflags=github.com/redis/...=-l -gcflags=github.com/jackc/...=-l
@@ -80,8 +88,8 @@ lint: ## run gofmt, vet, staticcheck and go mod tidy
 	go tool staticcheck ./...
 	go mod tidy -diff
 
-interop: build ## test against Apache ZooKeeper, its clients, Chromium and an S3 server; installs missing programs
-	$(FAST_COMPILE) MW_INTEROP=1 go test $(DEFAULT_GOGC) -count=1 -vet=off -p 2 -parallel 4 -timeout 10m -run 'Interop' \
+interop: build ## test against Apache ZooKeeper, its clients, Chromium and an S3 server; installs missing programs; SKIP=regexp omits tests
+	$(FAST_COMPILE) MW_INTEROP=1 go test $(DEFAULT_GOGC) -count=1 -vet=off -p 2 -parallel 4 -timeout 30m -run 'Interop' -skip '$(SKIP)' \
 		$$(grep -rl '^func TestInterop' --include=*_test.go $(SLOWEST) . | xargs -n1 dirname)
 
 demo: build ## run commands while workers are scaled and killed and the master is killed; takes under two minutes

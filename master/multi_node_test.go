@@ -17,6 +17,7 @@ func (q *cluster) nodes(names ...string) (workers []*fakeWorker) {
 	for _, name := range names {
 		workers = append(workers, q.registered(name, string(task.Registration{Name: name, Slots: 1, Knows: task.Words(), Marks: true, Cancels: true}.Encode())))
 	}
+	time.Sleep(time.Second) // The master must know all workers, so that its choice is predictable.
 	return workers
 }
 

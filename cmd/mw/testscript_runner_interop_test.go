@@ -16,6 +16,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/lazyregexp"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/reference"
 	"github.com/rogpeppe/go-internal/testscript"
@@ -114,7 +115,7 @@ func fileOfRole(role task.Role) string {
 }
 
 // viewing matches the command lines that only read, for which the viewer role is enough.
-var viewing = regexp.MustCompile(`^((ps|status|explain|events|wait|logs|results|files|workers|doctor|top|report) |(queue|limit|cron) (ls |show |-|$))`)
+var viewing = lazyregexp.New(`^((ps|status|explain|events|wait|logs|results|files|workers|doctor|top|report) |(queue|limit|cron) (ls |show |-|$))`)
 
 // roleOf returns the lowest role that a command line needs.
 func roleOf(args []string) task.Role {
@@ -126,7 +127,7 @@ func roleOf(args []string) task.Role {
 		return task.RoleWorker
 	case strings.HasPrefix(command, "zk "):
 		return task.RoleServer // Scripts use "mw zk" to imitate any role, so it needs the highest role.
-	case viewing.MatchString(command):
+	case viewing().MatchString(command):
 		return task.RoleViewer
 	}
 	return task.RoleClient

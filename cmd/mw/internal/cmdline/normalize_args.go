@@ -58,6 +58,9 @@ func NormalizeArgs(app *cli.App, argv []string) []string {
 			word = parallel.CanonicalFlag(word)
 		}
 		words, wants := SplitShortFlags(flags, word)
+		if command == "each" && (words[0] == "-j" || words[0] == "-P") {
+			words[0] = "--jobs" // GNU parallel accepts several spellings on one line, and uses the last value.
+		}
 		line, rest = append(line, words...), rest[1:]
 		if wants && len(rest) > 0 {
 			line, rest = append(line, rest[0]), rest[1:]
