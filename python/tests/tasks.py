@@ -175,3 +175,47 @@ def slow_square(n: int) -> int:
 @mw.task
 def delegate(queue: str) -> int:
     return add.options(queue=queue).submit(1).result()
+
+
+@mw.task
+def labels() -> dict[str, str]:
+    return mw.current_job().labels
+
+
+@mw.task
+def wait_for_child(how: str) -> int:
+    queue = mw.current_job().queue
+    child = add.options(queue=queue)
+    if how == "nested":
+        return wait_for_child.options(queue=queue).submit("result").result()
+    if how == "map":
+        return sum(child.map([0, 0]))
+    if how == "gather":
+        return sum(mw.gather([child.submit(0), child.submit(0)]))
+    if how == "executor":
+        with mw.Executor(queue=queue) as pool:
+            return pool.submit(abs, -2).result()
+    return child.submit(1).result()
+
+
+@mw.task
+async def await_child(how: str) -> int:
+    child = add.options(queue=mw.current_job().queue)
+    if how == "map":
+        return sum([result async for result in await child.amap([0, 0])])
+    return await (await child.asubmit(1))
+
+
+@mw.task(retries=2, backoff="1ms")
+def submit_children(log: Path) -> None:
+    """Append the IDs of the children to a file, and fail in the first two attempts."""
+    flow = mw.Workflow()
+    flow.add(add, 1)
+    finishing = [add.submit(1), add.submit(1), add.map([1, 2]), flow.submit()]
+    finishing += [invert.options(at_most_once=True).submit(0), invert.submit(0)]
+    for child in finishing:
+        child.exception()
+    with log.open("a") as file:
+        print(add.options(hold=True).submit(1).id, *(child.id for child in finishing), file=file)
+    if mw.current_job().attempt < 3:
+        raise Rejected

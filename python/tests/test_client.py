@@ -193,7 +193,7 @@ def lossy_proxy(url):
 def test_lost_response_creates_no_duplicate(cluster, mw_dev, queue):
     with lossy_proxy(mw_dev.url) as (proxy, statuses):
         client = mw.Client(f"{proxy},{mw_dev.url}", mw_dev.token)
-        assert tasks.add.using(client).options(label=queue).submit(1).result() == 2
+        assert tasks.add.using(client).options(name=queue).submit(1).result() == 2
     assert statuses == [201]
     assert len(cluster.request("GET", f"/v1/tasks?name={queue}")["tasks"]) == 1
 

@@ -68,7 +68,7 @@ def test_callbacks_can_submit_and_asyncio_can_use_the_pool(cluster):
 
 
 def test_attached_handles_do_not_unpickle(cluster, queue):
-    with mw.Executor(label=queue) as pool:
+    with mw.Executor(name=queue) as pool:
         pool.submit(set)
     (task,) = cluster.request("GET", f"/v1/tasks?name={queue}")["tasks"]
     assert isinstance(cluster.attach(task["id"]).result(), str)

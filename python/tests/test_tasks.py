@@ -82,15 +82,37 @@ def test_mistakes_raise_in_the_caller(mw_inline):
         (lambda: mw.task(retrys=1), "unknown option 'retrys'; did you mean 'retries'"),
         (lambda: tasks.add.options(countdown=1), "did you mean 'delay'"),
         (lambda: tasks.add.options(at=datetime(2030, 1, 1)), "time zone"),
+        (lambda: tasks.add.options(label="x"), "did you mean 'labels'"),
+        (lambda: tasks.add.options(labels="x"), "labels must be a mapping"),
+        (lambda: mw.progress(50), "from 0 to 1, not 50"),
         (lambda: tasks.add.options(timeout=-1), "timeout must be"),
         (lambda: tasks.add.submit(1, c=2), r"add\(\): got an unexpected keyword argument 'c'"),
         (lambda: tasks.add.submit(object()), "cannot encode object"),
         (lambda: tasks.add.map([1, 2], [1]), "shorter"),
-        (lambda: mw.task(name="tasks.add")(lambda: 1), "already used"),
+        (lambda: mw.task(handler="tasks.add")(lambda: 1), "already used"),
         (lambda: mw_inline.attach("1/cancel"), "invalid task ID"),
     ]:
         with pytest.raises((TypeError, ValueError), match=message):
             mistake()
+    with pytest.raises(AttributeError, match="use submit"):
+        tasks.add.delay(1)
+
+
+def test_labels(anywhere):
+    assert tasks.labels.options(labels={"tenant": "acme"}).submit().result() == {"tenant": "acme"}
+
+
+def test_name_debounce_and_webhook(cluster, queue):
+    debounced = tasks.add.options(name="sum", unique=queue, max_delay="2h")
+    first = debounced.options(debounce="1h").submit(1)
+    second = debounced.options(debounce=0.01).submit(2)
+    assert (second.result(), first.exception().state) == (3, "cancelled")
+    assert second.status().details["spec"]["name"] == "sum"
+    flow = mw.Workflow(labels={"tenant": "acme"}, unique=queue + "-flow", successor=True)
+    step = flow.add(tasks.labels)
+    assert flow.submit()[step].result() == {"tenant": "acme"}
+    with pytest.raises(mw.APIError, match="allow"):
+        tasks.add.options(webhook="https://hooks.invalid/mw", hold=True).submit(1)
 
 
 def test_map(anywhere):

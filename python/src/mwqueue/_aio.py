@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextvars
 import queue
 import threading
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
@@ -38,7 +39,7 @@ async def iterate(items: Generator[T, None, None]) -> AsyncGenerator[T, None]:
                     request.set_exception(error)
         items.close()
 
-    threading.Thread(target=serve, name="mwqueue-stream", daemon=True).start()
+    threading.Thread(target=contextvars.copy_context().run, args=(serve,), name="mwqueue-stream", daemon=True).start()
     try:
         while True:
             request: Future[tuple[T] | None] = Future()

@@ -14,6 +14,7 @@ from ._errors import APIError, ResultError, TaskError
 from ._handle import Decoder, Handle, Progress
 from ._http import Document
 from ._outcome import task_error
+from ._parent import lend_slot
 
 R = TypeVar("R", covariant=True)
 
@@ -85,7 +86,8 @@ class ArrayHandle(Handle[list[R]]):
                     raise error
                 return
             if self._count is None:
-                time.sleep(0.1)
+                with lend_slot():
+                    time.sleep(0.1)
         if self._outcome is None:
             self._backend.watch([self._ref])  # logs a warning if no worker can run the array
         for row in self._backend.elements(self._ref, ordered):

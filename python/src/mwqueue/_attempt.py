@@ -15,6 +15,7 @@ from ._http import Document
 from ._job import Job, handlers, middlewares, running_job
 from ._options import format_duration
 from ._outcome import describe_exception
+from ._parent import running_parent
 
 _MAX_OUTPUT = 1 << 20
 _MAX_RESULT = 64 << 20
@@ -95,6 +96,7 @@ class Attempt:
     @contextlib.contextmanager
     def _scope(self) -> Iterator[None]:
         job_token, output_token = running_job.set(self._job), _captured.set(self._output)
+        parent_token = running_parent.set(self._job._parent)
         try:
             with contextlib.ExitStack() as stack:
                 for middleware in middlewares:
@@ -112,6 +114,7 @@ class Attempt:
             raise error  # A middleware has suppressed the exception, but the task has no result.
         finally:
             running_job.reset(job_token)
+            running_parent.reset(parent_token)
             _captured.reset(output_token)
 
     def _encode(self, value: object) -> str:

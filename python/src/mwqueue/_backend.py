@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import weakref
 from collections.abc import Generator, Sequence
@@ -10,12 +11,14 @@ from typing import Protocol
 
 from ._codec import encode
 from ._config import Login
-from ._errors import ResultError
+from ._errors import APIError, NotFound, ResultError
 from ._http import Document, Transport
+from ._parent import current_parent, lending
 from ._submitter import Submission, Submitter
 from ._watcher import Watcher
 
 _MAX_REQUEST = 64 << 20
+_CHILD_PRIORITY = 1
 
 
 class Backend(Protocol):
@@ -50,19 +53,11 @@ class Backend(Protocol):
         """Release idle connections."""
 
 
-def _with_key(request: Document) -> Document:
-    """Add an idempotency key, which makes the request safe to repeat after a lost response."""
-    if "key" in request or "unique" in request:
-        return request
-    return {**request, "key": "py-" + os.urandom(12).hex()}
-
-
-def _submission(request: Document) -> Submission:
-    body = encode(_with_key(request)).encode()
-    if len(body) > _MAX_REQUEST:
-        raise ValueError(f"the arguments have {len(body)} bytes, over the limit of 64 MiB; pass their location instead")
-    # The API accepts an array only alone. A unique key does not make the bisection of a batch safe.
-    return Submission(body, alone="values" in request or "unique" in request)
+def _as_child(request: Document) -> Document:
+    """Raise the default priority, so that a lent slot runs a child before it runs another parent."""
+    if "tasks" in request:
+        return {**request, "tasks": {name: _as_child(step) for name, step in request["tasks"].items()}}
+    return {"priority": _CHILD_PRIORITY, **request}
 
 
 class HTTPBackend:
@@ -77,19 +72,52 @@ class HTTPBackend:
         self.http.close()
         self._submitter, self._watcher = Submitter(self.http), Watcher(self.http)
 
+    def _encode(self, request: Document) -> bytes:
+        """Encode a request with an idempotency key, which makes it safe to repeat after a lost response."""
+        if "key" in request or "unique" in request:
+            return encode(request).encode()
+        if not (parent := current_parent()):
+            return encode({**request, "key": "py-" + os.urandom(12).hex()}).encode()
+        prefix = parent.child_key(encode(request))
+        keys = (f"{prefix}-{number}" for number in itertools.count())
+        key = next(keys)
+        # An unsuccessful child of an earlier attempt keeps its key, so its replacement needs the next key.
+        while not parent.is_first_attempt and not request.get("at-most-once") and self._is_unsuccessful(key):
+            key = next(keys)
+        return encode({**_as_child(request), "key": key}).encode()
+
+    def _is_unsuccessful(self, key: str) -> bool:
+        try:
+            ref = self.http.call("GET", f"/keys?key={key}")
+            outcome = self.http.call("GET", f"/tasks/{ref['id']}/outcome?stamp={ref.get('stamp', '')}")
+        except APIError as error:
+            if isinstance(error, NotFound) or error.code == "not_finished":
+                return False
+            raise
+        return bool(outcome["state"] != "done")
+
+    def _submission(self, request: Document) -> Submission:
+        body = self._encode(request)
+        if len(body) > _MAX_REQUEST:
+            raise ValueError(
+                f"the arguments have {len(body)} bytes, over the limit of 64 MiB; pass their location instead"
+            )
+        # The API accepts an array only alone. A unique key does not make the bisection of a batch safe.
+        return Submission(body, alone="values" in request or "unique" in request)
+
     def submit(self, requests: Sequence[Document]) -> list[Future[Document]]:
-        submissions = [_submission(request) for request in requests]
+        submissions = [self._submission(request) for request in requests]
         self._submitter.add(submissions)
         return [submission.future for submission in submissions]
 
     def submit_one(self, request: Document) -> Document:
-        return self._submitter.send(_submission(request))
+        return self._submitter.send(self._submission(request))
 
     def wait(self, ref: Document, timeout: float | None) -> Document:
         return self._watcher.wait(ref, timeout)
 
     def submit_workflow(self, request: Document) -> Document:
-        return self.http.call("POST", "/workflows", encode(_with_key(request)).encode())
+        return self.http.call("POST", "/workflows", self._encode(request))
 
     def watch(self, refs: Sequence[Document]) -> list[Future[Document]]:
         return self._watcher.watch(refs)
@@ -100,7 +128,7 @@ class HTTPBackend:
     def elements(self, ref: Document, ordered: bool) -> Generator[Document, None, None]:
         path, stamp = f"/tasks/{ref['id']}/elements", f"stamp={ref.get('stamp', '')}"
         seen: set[int] = set()
-        for frame in self.http.stream("GET", f"{path}/follow?{stamp}&ordered={str(ordered).lower()}"):
+        for frame in lending(self.http.stream("GET", f"{path}/follow?{stamp}&ordered={str(ordered).lower()}")):
             ranges = frame.get("item", {}).get("positions", [])
             fresh = sorted({p for first, last in ranges for p in range(first, last + 1)} - seen)
             seen.update(fresh)

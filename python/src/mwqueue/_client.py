@@ -17,6 +17,7 @@ from ._handle import Decoder, Handle
 from ._http import Document
 from ._options import CommandOptions, Options, to_fields
 from ._outcome import decode_result
+from ._parent import current_parent
 from ._schedules import Schedules
 
 T = TypeVar("T")
@@ -80,6 +81,8 @@ class Client:
         return self._handle(self._backend.submit_one(request), decoder)
 
     async def _asubmit(self, request: Document, decoder: Decoder[T]) -> Handle[T]:
+        if (parent := current_parent()) and not parent.is_first_attempt:  # Looking up earlier children blocks.
+            return await asyncio.to_thread(self._submit, request, decoder)
         return self._handle(await asyncio.wrap_future(self._backend.submit([request])[0]), decoder)
 
     def _handle(self, ref: Document, decoder: Decoder[T]) -> Handle[T]:

@@ -18,6 +18,7 @@ from ._errors import Error
 from ._handle import Handle
 from ._http import Document
 from ._options import Options, to_fields
+from ._parent import lend_slot
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -44,6 +45,14 @@ class _RemoteFuture(Future[T]):
         if not self._submitted.cancel():
             self._resolver.submit(self._cancel_task)
         return True
+
+    def result(self, timeout: float | None = None) -> T:
+        with lend_slot():
+            return super().result(timeout)
+
+    def exception(self, timeout: float | None = None) -> BaseException | None:
+        with lend_slot():
+            return super().exception(timeout)
 
     def _cancel_task(self) -> None:
         with contextlib.suppress(Error):
@@ -172,7 +181,8 @@ class Executor(concurrent.futures.Executor):
             for future in unfinished:
                 future.cancel()
         if wait:
-            concurrent.futures.wait(unfinished)
+            with lend_slot():
+                concurrent.futures.wait(unfinished)
             self._resolver.join()
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:

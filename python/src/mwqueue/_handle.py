@@ -22,6 +22,7 @@ from ._codec import wire_bytes
 from ._errors import APIError, NotFound, ResultError, TaskError, Unavailable
 from ._http import Document, Interrupted
 from ._outcome import task_error
+from ._parent import lend_slot, lending
 
 R = TypeVar("R", covariant=True)
 T = TypeVar("T")
@@ -79,7 +80,7 @@ class Handle(Generic[R]):
         if self._outcome is None and timeout is not None and timeout <= 0:
             self.done()
         elif self._outcome is None:
-            with contextlib.suppress(TimeoutError):
+            with contextlib.suppress(TimeoutError), lend_slot():
                 self._outcome = self._backend.wait(self._ref, timeout)
         if self._outcome is None:
             raise TimeoutError(f'{self.id} has not finished after {timeout} s; see "mw status {self.id}"')
@@ -115,7 +116,8 @@ class Handle(Generic[R]):
     async def aresult(self) -> R:
         """Like `result`, for asyncio. Cancelling this coroutine does not cancel the task."""
         if self._outcome is None:
-            self._outcome = await asyncio.wrap_future(self._backend.watch([self._ref])[0])
+            with lend_slot():
+                self._outcome = await asyncio.wrap_future(self._backend.watch([self._ref])[0])
         return await asyncio.to_thread(self.result) if self._result_needs_requests() else self.result()
 
     def _result_needs_requests(self) -> bool:
@@ -172,7 +174,8 @@ class Handle(Generic[R]):
         while not self.done():
             if (progress := self.progress()) and progress != last:
                 yield (last := progress)
-            time.sleep(interval)
+            with lend_slot():
+                time.sleep(interval)
 
     def afollow_progress(self, interval: float = 0.25) -> AsyncIterator[Progress]:
         """Like `follow_progress`, for asyncio."""
@@ -185,7 +188,7 @@ class Handle(Generic[R]):
     def follow_logs(self, stream: Stream = "stdout") -> Generator[bytes, None, None]:
         """Yield the output of every attempt as it arrives, until the task finishes."""
         attempt, offset, delivered = 0, 0, Counter[int]()
-        for frame in self._backend.http.stream("GET", self._path("/log", f"&follow=true&stream={stream}")):
+        for frame in lending(self._backend.http.stream("GET", self._path("/log", f"&follow=true&stream={stream}"))):
             item = frame.get("item", {})
             if "attempt" in item or "restart" in frame:
                 attempt, offset = item.get("attempt", 0), 0
@@ -249,7 +252,7 @@ def as_completed(handles: Iterable[H], timeout: float | None = None) -> Iterator
     for backend, group in by_backend.items():
         for handle, future in zip(group, backend.watch([handle._ref for handle in group]), strict=True):
             by_future.setdefault(future, []).append(handle)
-    for future in concurrent.futures.as_completed(by_future, timeout):
+    for future in lending(concurrent.futures.as_completed(by_future, timeout)):
         for handle in by_future[future]:
             handle._outcome = future.result()
             yield handle

@@ -102,6 +102,7 @@ class _InlineBackend:
             "task": ref["id"],
             "handler": request["handler"],
             "env": request.get("env", {}),
+            "labels": request.get("label", {}),
             "after": after,
         }
         job["queue"], values = request.get("queue", "default"), request.get("values")

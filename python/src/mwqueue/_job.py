@@ -13,13 +13,16 @@ from typing import Any, TypeVar
 
 from ._codec import encode, wire_bytes
 from ._http import Document
+from ._parent import Parent
 
 
 class Job:
     """One attempt of a task. `current_job` returns it."""
 
-    def __init__(self, job: Document, report_progress: Callable[[float, str], None]) -> None:
-        self._job, self._report_progress = job, report_progress
+    def __init__(
+        self, job: Document, report_progress: Callable[[float, str], None], parent: Parent | None = None
+    ) -> None:
+        self._job, self._report_progress, self._parent = job, report_progress, parent
         self._dependencies: dict[str, Document] | None = None
         self.task_id: str = job["task"]
         self.handler: str = job["handler"]
@@ -34,6 +37,7 @@ class Job:
         """A UUID that is the same in every attempt."""
         self.fence: int = job["fence"]
         """The fencing token, which grows with every attempt."""
+        self.labels: dict[str, str] = job.get("labels", {})
         self.env: dict[str, str] = job.get("env", {})
         self.secrets: dict[str, str] = job.get("secrets", {})
         self.scheduled_at = datetime.fromisoformat(job["scheduled_at"]) if "scheduled_at" in job else None
@@ -43,7 +47,7 @@ class Job:
 
     def progress(self, fraction: float, text: str = "") -> None:
         """Report the completed fraction, from 0 to 1, with one line of text."""
-        self._report_progress(min(1.0, max(0.0, float(fraction))), str(text)[:200])
+        self._report_progress(_checked_fraction(fraction), str(text)[:200])
 
     def result_of(self, dependency: str) -> Any:
         """Return a dependency's result, given its task ID or step name. An array's result is a list.
@@ -61,6 +65,12 @@ class Job:
         if name in self._dependencies:
             return self._dependencies[name]
         raise KeyError(f"{name!r} is not a dependency of {self.task_id}")
+
+
+def _checked_fraction(fraction: float) -> float:
+    if not -0.01 <= float(fraction) <= 1.01:  # A rounding error must not fail the task.
+        raise ValueError(f"the progress must be a fraction from 0 to 1, not {fraction!r}; for 50%, pass 0.5")
+    return min(1.0, max(0.0, float(fraction)))
 
 
 def _parse_result(field: Any) -> Any:
@@ -82,9 +92,11 @@ def current_job() -> Job:
 
 
 def progress(fraction: float, text: str = "") -> None:
-    """Report the running task's progress. Outside a task, this function does nothing."""
+    """Report the running task's progress. Outside a task, this function only checks the fraction."""
     if job := running_job.get():
         job.progress(fraction, text)
+    else:
+        _checked_fraction(fraction)
 
 
 @dataclass(frozen=True)

@@ -28,7 +28,8 @@ class Options(TypedDict, total=False):
 
     queue: str
     priority: int
-    label: str
+    name: str
+    labels: Mapping[str, str]
     retries: int
     backoff: Duration
     timeout: Duration
@@ -40,6 +41,9 @@ class Options(TypedDict, total=False):
     key: str
     key_for: Duration
     unique: str
+    debounce: Duration
+    max_delay: Duration
+    successor: bool
     after: Dependencies
     after_any: Dependencies
     after_failed: Dependencies
@@ -52,6 +56,7 @@ class Options(TypedDict, total=False):
     secrets: Mapping[str, str]
     on_failure: str
     on_success: str
+    webhook: str
     max_running: int
     max_fails: int
 
@@ -66,8 +71,20 @@ class CommandOptions(Options, total=False):
     inherit_files: bool
 
 
-_FIELDS = {"label": "name", "delay": "in", "secrets": "secret", "max_running": "jobs", "cwd": "dir"}
-_DURATIONS = {"backoff", "timeout", "expire", "delay", "key_for", "grace"}
+class WorkflowOptions(TypedDict, total=False):
+    """The options of a whole workflow."""
+
+    labels: Mapping[str, str]
+    key: str | None
+    unique: str | None
+    debounce: Duration
+    max_delay: Duration
+    successor: bool
+    webhook: str
+
+
+_FIELDS = {"labels": "label", "delay": "in", "secrets": "secret", "max_running": "jobs", "cwd": "dir"}
+_DURATIONS = {"backoff", "timeout", "expire", "delay", "key_for", "grace", "debounce", "max_delay"}
 _DEPENDENCIES = {"after", "after_any", "after_failed"}
 _CELERY_AND_RQ = {
     "max_retries": "retries",
@@ -84,7 +101,6 @@ _CELERY_AND_RQ = {
     "task_id": "key",
     "job_id": "key",
     "depends_on": "after",
-    "name": "label",
 }
 
 
@@ -104,6 +120,10 @@ def to_fields(options: Mapping[str, Any], allowed: type = Options) -> Document:
             if not isinstance(value, datetime) or value.utcoffset() is None:
                 raise ValueError(f"at must be a datetime with a time zone, not {value!r}")
             value = value.isoformat()
+        elif name == "labels":
+            if not isinstance(value, Mapping):
+                raise TypeError(f'labels must be a mapping such as {{"tenant": "acme"}}, not {value!r}')
+            value = dict(value)
         elif name in ("key", "unique") and not value:
             raise ValueError(f"{name} must not be empty")
         fields[_FIELDS.get(name) or name.replace("_", "-")] = value

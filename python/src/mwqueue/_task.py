@@ -10,7 +10,7 @@ import os
 import sys
 from collections.abc import Callable, Coroutine, Iterable
 from dataclasses import dataclass
-from typing import Any, Generic, ParamSpec, Protocol, Self, TypeVar, Unpack, overload
+from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Protocol, Self, TypeVar, Unpack, overload
 
 from ._array import ArrayHandle
 from ._client import Client, default_client, json_decoder, task_ref
@@ -24,6 +24,18 @@ from ._signature import Signature
 P = ParamSpec("P")
 R = TypeVar("R")
 Exceptions = type[BaseException] | tuple[type[BaseException], ...]
+
+_CELERY_METHODS = {
+    "delay": "submit(...)",
+    "apply_async": "options(...).submit(...)",
+    "s": "prepare(...) or Workflow.add",
+    "si": "prepare(...) or Workflow.add",
+    "signature": "prepare(...) or Workflow.add",
+    "retry": "raise mwqueue.Retry(...)",
+    "request": "mwqueue.current_job()",
+    "AsyncResult": "attach(task_id)",
+    "name": "handler",
+}
 
 
 @dataclass(frozen=True)
@@ -40,25 +52,32 @@ class Call(Generic[R]):
 class Task(Generic[P, R]):
     """A function that workers can run. Calling it directly runs it in the current process."""
 
-    def __init__(self, function: Callable[P, Any], name: str, options: Options) -> None:
+    def __init__(self, function: Callable[P, Any], handler: str, options: Options) -> None:
         functools.update_wrapper(self, function)
-        self.function, self.name = function, name
+        self.function, self.handler = function, handler
         self._signature = Signature(function)
-        self._options, self._fields = options, {**to_fields(options), "handler": name}
+        self._options, self._fields = options, {**to_fields(options), "handler": handler}
         self._client: Client | None = None
 
     def __repr__(self) -> str:
-        return f"<Task {self.name}>"
+        return f"<Task {self.handler}>"
 
     def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R:
         result: R = self.function(*args, **kwargs)
         return result
 
+    if not TYPE_CHECKING:  # Type checkers must still reject unknown attributes.
+
+        def __getattr__(self, name):
+            if name in _CELERY_METHODS:
+                raise AttributeError(f"a task has no attribute {name!r}; use {_CELERY_METHODS[name]}")
+            return object.__getattribute__(self, name)
+
     def options(self, **options: Unpack[Options]) -> Self:
         """Return a copy of the task with other options, as in `resize.options(delay="5m").submit(path)`."""
         other = copy.copy(self)
         other._options = self._options | options
-        other._fields = {**to_fields(other._options), "handler": self.name}
+        other._fields = {**to_fields(other._options), "handler": self.handler}
         return other
 
     def using(self, client: Client) -> Self:
@@ -111,7 +130,7 @@ class Task(Generic[P, R]):
         try:
             bound = self._signature.from_payload(job)
         except (TypeError, ValueError, ArithmeticError) as error:
-            raise Permanent(f"invalid arguments for {self.name}: {error}") from None
+            raise Permanent(f"invalid arguments for {self.handler}: {error}") from None
         return self.function(*bound.args, **bound.kwargs)
 
 
@@ -135,18 +154,18 @@ def task(function: Callable[P, Coroutine[Any, Any, R]], /) -> AsyncTask[P, R]: .
 @overload
 def task(function: Callable[P, R], /) -> Task[P, R]: ...
 @overload
-def task(*, name: str | None = None, retry_on: Exceptions = ..., **options: Unpack[Options]) -> _Decorator: ...
+def task(*, handler: str | None = None, retry_on: Exceptions = ..., **options: Unpack[Options]) -> _Decorator: ...
 def task(
     function: Callable[..., Any] | None = None,
     /,
     *,
-    name: str | None = None,
+    handler: str | None = None,
     retry_on: Exceptions = BaseException,
     **options: Unpack[Options],
 ) -> Any:
     """Turn a function into a `Task`, and register it for workers that import its module.
 
-    `name` is the handler's name, by default "module.function". Only the exceptions in `retry_on`
+    `handler` is the handler's name, by default "module.function". Only the exceptions in `retry_on`
     are retried. The other options are the defaults of every submit.
     """
     to_fields(options)
@@ -156,15 +175,15 @@ def task(
 
     def decorate(function: Callable[..., Any]) -> Task[Any, Any]:
         if not callable(function):
-            raise TypeError(f"cannot make a task of {function!r}; pass options by keyword, as in @task(name=...)")
+            raise TypeError(f"cannot make a task of {function!r}; pass options by keyword, as in @task(handler=...)")
         if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
             raise TypeError(f"{function.__qualname__} is a generator; a task must return its result")
         origin = f"{_module_name(function)}.{function.__qualname__}"
         is_async = inspect.iscoroutinefunction(function)
-        result: Task[Any, Any] = (AsyncTask if is_async else Task)(function, name or origin, options)
-        if (other := handlers.get(result.name)) and other.origin != origin:
-            raise ValueError(f"the task name {result.name!r} is already used by {other.origin}")
-        handlers[result.name] = Handler(result._run, is_async, origin, tuple(retried))
+        result: Task[Any, Any] = (AsyncTask if is_async else Task)(function, handler or origin, options)
+        if (other := handlers.get(result.handler)) and other.origin != origin:
+            raise ValueError(f"the handler name {result.handler!r} is already used by {other.origin}")
+        handlers[result.handler] = Handler(result._run, is_async, origin, tuple(retried))
         return result
 
     return decorate if function is None else decorate(function)

@@ -14,7 +14,7 @@ from ._client import Client, Command, command_request, default_client, text_deco
 from ._codec import RESULT_OF, ResultOf, to_json
 from ._handle import Decoder, Handle
 from ._http import Document
-from ._options import CommandOptions, to_fields
+from ._options import CommandOptions, WorkflowOptions, to_fields
 from ._signature import HAS_RESULTS
 from ._task import Task
 
@@ -44,18 +44,18 @@ class ArrayStep(Step[list[R]]):
 class Workflow:
     """A DAG of tasks. Add the steps, and then call `submit`.
 
-    `key` and `unique` are idempotency keys for the whole workflow.
+    The options apply to the whole workflow. Its steps inherit the labels.
     """
 
-    def __init__(self, name: str = "", *, key: str | None = None, unique: str | None = None) -> None:
+    def __init__(self, name: str = "", **options: Unpack[WorkflowOptions]) -> None:
         self._tasks: dict[str, Document] = {}
-        self._request = {**to_fields({"label": name, "key": key, "unique": unique}), "tasks": self._tasks}
+        self._request = {**to_fields(options, WorkflowOptions), "name": name, "tasks": self._tasks}
 
     def add(self, task: Task[P, R], /, *args: P.args, **kwargs: P.kwargs) -> Step[R]:
         """Add a call of a function. The arguments can contain the `output` of earlier steps."""
         request = task.prepare(*args, **kwargs)._request
         request["run"], sources = self._encode(request["run"])
-        return Step(self._add(task.name, request, sources), self, task._decoder)
+        return Step(self._add(task.handler, request, sources), self, task._decoder)
 
     def map(self, task: Task[..., R], values: Iterable[Any], /, **kwargs: Any) -> ArrayStep[R]:
         """Add a job array. If `values` is a step's `output`, the array fans out over that step's result."""
@@ -68,7 +68,7 @@ class Workflow:
             encoded = [self._encode(task._signature.to_payload((value,), kwargs)) for value in values]
             request["values"] = [payload for payload, _ in encoded]
             sources = sources.union(*(names for _, names in encoded))
-        return ArrayStep(self._add(task.name, request, sources), self, task._decoder)
+        return ArrayStep(self._add(task.handler, request, sources), self, task._decoder)
 
     def command(self, command: Command, **options: Unpack[CommandOptions]) -> Step[str]:
         """Add a shell command line, or a program with its arguments."""

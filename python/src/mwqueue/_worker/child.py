@@ -1,7 +1,7 @@
 """A child process, which imports the task modules and runs jobs.
 
 The supervisor sends one JSON object per line: a job, or {"stop": ID}. The child sends "ready" or
-"fatal" once, and then "progress" and "report" messages.
+"fatal" once, and then "progress", "wait" and "report" messages.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ from .._attempt import Attempt, Tee
 from .._errors import Stopped
 from .._http import Document
 from .._job import Job, handlers
+from .._parent import Parent
 from .settings import LOG_FORMAT, Settings
 
 STOP_SIGNAL = signal.SIGUSR1
@@ -53,7 +54,14 @@ class _Channel:
             self._socket.sendall(data)
 
     def attempt(self, job: Document) -> Attempt:
-        return Attempt(Job(job, lambda part, text: self.send(progress={"id": job["id"], "part": part, "text": text})))
+        def report_progress(part: float, text: str) -> None:
+            self.send(progress={"id": job["id"], "part": part, "text": text})
+
+        def set_waiting(waiting: bool) -> None:
+            self.send(wait={"id": job["id"], "waiting": waiting})
+
+        parent = Parent(f"{job['idempotency_key']}/{job.get('index', 0)}", job["attempt"], set_waiting)
+        return Attempt(Job(job, report_progress, parent))
 
 
 class _SerialRunner:
@@ -94,9 +102,9 @@ def _raise_stopped() -> None:
 class _ConcurrentRunner:
     """Runs plain functions in threads, and all `async def` functions on one event loop."""
 
-    def __init__(self, channel: _Channel, threads: int) -> None:
+    def __init__(self, channel: _Channel) -> None:
         self._channel = channel
-        self._threads = ThreadPoolExecutor(threads, "task")
+        self._threads = ThreadPoolExecutor(sys.maxsize, "task")  # The supervisor limits the number of jobs.
         self._loop = asyncio.new_event_loop()
         self._tasks: dict[str, asyncio.Task[Document]] = {}
         self._lock = threading.Lock()
@@ -176,7 +184,7 @@ def main() -> None:
         channel.send(fatal=f"{error} in {os.getcwd()} or PYTHONPATH" if is_missing else traceback.format_exc())
         return
     logging.basicConfig(level=settings.log_level, format=LOG_FORMAT)  # unless the modules have configured logging
-    runner = _SerialRunner(channel) if settings.pool == "process" else _ConcurrentRunner(channel, settings.concurrency)
+    runner = _SerialRunner(channel) if settings.pool == "process" else _ConcurrentRunner(channel)
     channel.send(ready=sorted(handlers))
     with contextlib.suppress(ConnectionError):
         for message in channel.messages():

@@ -136,7 +136,7 @@ class Lease:
                 self._all_finished.set()
 
     def send_heartbeat_soon(self) -> None:
-        """Publish new progress."""
+        """Publish new progress or a new number of lent slots."""
         self._has_news.set()
 
     def _release(self, job_id: str) -> None:
@@ -168,7 +168,8 @@ class Lease:
             nonlocal sent
             sent = time.monotonic()
             self._has_news.clear()
-            return {"draining": self._draining, "progress": list(self._pool.progress.values())[:400]}
+            progress = list(self._pool.progress.values())[:400]
+            return {"draining": self._draining, "lent": self._pool.lent_slots, "progress": progress}
 
         while True:
             with contextlib.suppress(TimeoutError):
@@ -186,7 +187,7 @@ class Lease:
     async def _fetches(self, caller: Caller) -> None:
         def body() -> Document:
             held = self._held.difference(report["id"] for report in self._in_fetch)
-            room = 0 if self._draining else max(0, self._slots + _PREFETCH - len(held))
+            room = 0 if self._draining else max(0, self._slots + self._pool.lent_slots + _PREFETCH - len(held))
             fields = {"held": list(held), "stopping": list(self._stopping), "reports": self._in_fetch}
             return {**fields, "max": room, "wait": 0 if is_busy else _FETCH_WAIT}
 

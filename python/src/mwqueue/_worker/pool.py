@@ -1,4 +1,4 @@
-"""The pool of child processes: dispatch, timeouts, cancellation, crashes and recycling."""
+"""The pool of child processes: dispatch, timeouts, cancellation, crashes, recycling and slot lending."""
 
 from __future__ import annotations
 
@@ -17,6 +17,9 @@ from .settings import Settings, WorkerError
 log = logging.getLogger("mwqueue.worker")
 
 _MAX_QUEUED_SECONDS = 1.0  # After this time, another worker may have a free slot.
+_LEND_DELAY = 0.02  # A shorter wait keeps its slot.
+_SPARE_SECONDS = 30.0  # Processes that were started for lent slots exit this long after the last loan.
+_MAX_LOANS_PER_SLOT = 16  # the master's limit
 
 
 @dataclass(eq=False)
@@ -28,6 +31,7 @@ class _Job:
     started: float = 0
     stop_reason: str | None = None
     timer: asyncio.TimerHandle | None = None
+    lend_timer: asyncio.TimerHandle | None = None
 
 
 @dataclass(eq=False)
@@ -41,12 +45,15 @@ class _Child:
 
 
 class Pool:
-    """Runs jobs in child processes. It passes exactly one report per job to `on_report`."""
+    """Runs jobs in child processes. It passes exactly one report per job to `on_report`.
+
+    It calls `on_change` when `progress` or `lent_slots` changes.
+    """
 
     def __init__(
-        self, settings: Settings, on_report: Callable[[Document], None], on_progress: Callable[[], None]
+        self, settings: Settings, on_report: Callable[[Document], None], on_change: Callable[[], None]
     ) -> None:
-        self._settings, self._on_report, self._on_progress = settings, on_report, on_progress
+        self._settings, self._on_report, self._on_change = settings, on_report, on_change
         self._loop = asyncio.get_running_loop()
         self._is_serial = settings.pool == "process"
         self._children: dict[Process, _Child] = {}
@@ -57,6 +64,9 @@ class Pool:
         self._closed = self._loop.create_future()
         self._closing = False
         self._handlers: asyncio.Future[list[str]] = self._loop.create_future()
+        self._waiting: dict[_Job, bool] = {}  # the jobs that wait for tasks, and whether each has lent its slots
+        self._spare_timer: asyncio.TimerHandle | None = None
+        self.lent_slots = 0
         self.progress: dict[str, Document] = {}
 
     @property
@@ -148,10 +158,60 @@ class Pool:
             log.error("%s; retrying in 1 s", message)
             self._loop.call_later(1, self._spawn)
 
+    def _active_children(self) -> list[_Child]:
+        return [child for child in self._children.values() if not child.retiring]
+
+    def _start_waiting(self, job: _Job) -> None:
+        self._waiting[job] = False
+        if self._is_serial and len(self._active_children()) < self._settings.concurrency + len(self._waiting):
+            self._spawn()
+        self._lend_slots()
+
+    def _lend_slots(self) -> None:
+        """Lend the slots of waiting jobs. In the process pool, each loan needs an additional ready process."""
+        lenders = [job for job, has_lent in self._waiting.items() if not has_lent]
+        if lenders and self._is_serial:
+            ready = sum(child.ready for child in self._active_children())
+            del lenders[max(0, ready - self._settings.concurrency - sum(self._waiting.values())) :]
+        if not lenders:
+            return
+        self._waiting.update(dict.fromkeys(lenders, True))
+        self.return_queued()  # Prefetched jobs must not overtake the children of the waiting jobs.
+        before, limit = self.lent_slots, _MAX_LOANS_PER_SLOT * self._settings.concurrency
+        self.lent_slots += sum(job.slots for job in lenders)
+        if before < limit <= self.lent_slots:
+            log.warning(
+                "waiting tasks have lent %d slots, so this worker receives no further Python tasks; "
+                "give child tasks a higher priority than their parents, or their own queue and workers",
+                self.lent_slots,
+            )
+        self._on_change()
+
+    def _stop_waiting(self, job: _Job) -> None:
+        """Reclaim the job's slots. The pool can then exceed its slots until a job finishes."""
+        if job.lend_timer:
+            job.lend_timer.cancel()
+        if job not in self._waiting:
+            return
+        if self._waiting.pop(job):
+            self.lent_slots -= job.slots
+            self._on_change()
+        self._lend_slots()
+        if self._spare_timer:
+            self._spare_timer.cancel()
+        self._spare_timer = self._loop.call_later(_SPARE_SECONDS, self._retire_spares)
+
+    def _retire_spares(self) -> None:
+        children = sorted(self._active_children(), key=lambda child: (not child.jobs, not child.ready))
+        for child in children[self._settings.concurrency + len(self._waiting) :]:
+            child.retiring = True
+            if not child.jobs:
+                self._retire(child)
+
     def _dispatch(self) -> None:
         while self._queued:
             job = next(iter(self._queued.values()))
-            if job.slots > self._free_slots or not (child := self._available_child()):
+            if job.slots > self._free_slots + self.lent_slots or not (child := self._available_child()):
                 return
             job.started = time.monotonic()
             limits = {"timed_out": job.fields["timeout"]} if "timeout" in job.fields else {}
@@ -205,9 +265,15 @@ class Pool:
         elif progress := message.get("progress"):
             if progress["id"] in self._jobs:
                 self.progress[progress["id"]] = progress
-                self._on_progress()
+                self._on_change()
+        elif wait := message.get("wait"):
+            if (job := self._jobs.get(wait["id"])) and job.child is child:
+                self._stop_waiting(job)
+                if wait["waiting"]:
+                    job.lend_timer = self._loop.call_later(_LEND_DELAY, self._start_waiting, job)
         elif "ready" in message:
             child.ready = True
+            self._lend_slots()
             if not self._handlers.done() and all(each.ready for each in self._children.values()):
                 self._handlers.set_result(message["ready"])
         else:
@@ -247,6 +313,7 @@ class Pool:
         del self._jobs[job_id]
         self._queued.pop(job_id, None)
         self.progress.pop(job_id, None)
+        self._stop_waiting(job)
         if job.timer:
             job.timer.cancel()
         if job.child:

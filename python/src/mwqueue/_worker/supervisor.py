@@ -26,7 +26,7 @@ class Supervisor:
         self._lease: Lease | None = None
         self._shutdown = asyncio.Event()
         self._signals = 0
-        self._pool = Pool(settings, self._on_report, self._on_progress)
+        self._pool = Pool(settings, self._on_report, self._on_change)
 
     async def run(self) -> None:
         """Serve until a signal arrives and the running jobs have finished."""
@@ -81,7 +81,7 @@ class Supervisor:
         if self._lease:
             self._lease.report(report)
 
-    def _on_progress(self) -> None:
+    def _on_change(self) -> None:
         if self._lease:
             self._lease.send_heartbeat_soon()
 

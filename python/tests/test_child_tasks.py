@@ -1,0 +1,31 @@
+"""Tasks that submit tasks: slot lending and child reuse."""
+
+import pytest
+import tasks
+from support import PATIENCE
+
+import mwqueue as mw
+
+
+@pytest.mark.parametrize("pool", ["process", "thread"])
+def test_waiting_parent_lends_its_only_slot(mw_worker, queue, pool):
+    mw_worker("tasks", "-q", queue, "-c1", f"--pool={pool}", "--allow-pickle")
+    for how in "result", "nested", "map", "gather", "executor":
+        assert tasks.wait_for_child.options(queue=queue).submit(how).result(PATIENCE) == 2, how
+    for how in "result", "map":
+        assert tasks.await_child.options(queue=queue).submit(how).result(PATIENCE) == 2, how
+
+
+def test_more_parents_than_a_worker_can_lend_to(mw_worker, queue):
+    mw_worker("tasks", "-q", queue, "-c1", "--pool=thread")
+    parent = tasks.wait_for_child.options(queue=queue)
+    assert mw.gather(mw.submit_all([parent.prepare("result")] * 20), PATIENCE) == [2] * 20
+
+
+def test_retried_parent_reuses_its_children(cluster, tmp_path):
+    tasks.submit_children.submit(tmp_path / "log").result(PATIENCE)
+    attempts = [line.split() for line in (tmp_path / "log").read_text().splitlines()]
+    assert len(set(attempts[0])) == 7
+    # Only the last child is replaced: it has failed, and is not at-most-once.
+    assert [len(set(ids)) for ids in zip(*attempts, strict=True)] == [1, 1, 1, 1, 1, 1, 3]
+    assert cluster.attach(attempts[0][0]).cancel()
