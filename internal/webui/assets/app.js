@@ -163,7 +163,8 @@ function App() {
     acceptToken(linkToken);
   }, [linkToken]);
   useEffect(() => {
-    addEventListener('mw-signed-out', event => signOut(session.token ? event.detail : undefined));
+    // Several requests can be rejected together. The later ones must not erase the reason.
+    addEventListener('mw-signed-out', event => session.token ? signOut(event.detail) : setState(old => old.status === 'signed out' ? old : {status: 'signed out'}));
     addEventListener('storage', signIn); // Another tab has signed in or out.
     if (linkToken === undefined) signIn();
   }, []);
