@@ -192,8 +192,8 @@ type origin struct {
 	purpose purpose
 }
 
-// A purpose tells why an operation is in a batch. The purposes before other concern a worker, a hook or
-// a death record.
+// A purpose is the reason why an operation is in a batch. The constants that precede "other" concern a
+// worker, a hook or a death record.
 type purpose uint8
 
 const (

@@ -49,8 +49,8 @@ type Config struct {
 	// more than MaxRequests. Default: 20,000.
 	MaxRequests int
 
-	// Identity, if set, is the caller of all requests, which then need no token. Whoever uses the server
-	// as a handler must authenticate the requests.
+	// Identity, if set, is the caller of all requests, which then need no token. The code that mounts the
+	// server as a handler must authenticate the requests.
 	Identity *auth.Token
 
 	// WorkerHTTP fetches output from workers; see [submit.Config].HTTP. Only tests set it.
