@@ -42,7 +42,7 @@ export function Worker({name, params}) {
     ${instances.filter(worker => worker.reason).map(worker => html`<${Notice} tone="failed" title=${`This worker is ${worker.state}`}>${worker.reason}<//>`)}
     ${instances.map(worker => html`<${Instance} key=${worker.instance} worker=${worker} withAction=${instances.length > 1} />`)}
     ${timeline && html`<${Card} title="Attempts" tools=${html`<${LaneLegend} />`}><${Lanes} data=${timeline} /><//>`}
-    <${TaskCard} title="Recent failures" filter=${{failed_on: name}} empty="No attempt has failed on this worker." />
+    <${TaskCard} title="Recent failures" filter=${{failed_on: name}} empty="No single task has failed on this worker. Failed array elements are listed on the pages of their arrays." />
     <${TaskCard} title="Running tasks" filter=${{worker: name, state: 'active'}} empty="No tasks are running." />
     ${timeline && html`<${WorkerEvents} data=${timeline} />`}
   <//>`;
