@@ -36,7 +36,7 @@ NO_GOROUTINES := boottime compat/api httpguard jobscript master/arrays master/bo
 	internal/hookhealth internal/hostlist internal/inputs internal/keylimit internal/localzone internal/mask internal/owners internal/parallel \
 	internal/retries internal/signals internal/taskcounter internal/testenv internal/webhook internal/workerhealth internal/workflow
 
-.PHONY: help build install uninstall dist dist-test test long race race-compile lint test-python interop demo chaos deaths failover storm sim bench bench-queue bench-python bench-ensemble fuzz
+.PHONY: help build install uninstall dist dist-test test long race race-packages race-compile lint test-python interop demo chaos deaths failover storm sim bench bench-queue bench-python bench-ensemble fuzz
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
@@ -72,6 +72,10 @@ RACE_PACKAGES = $$(go list $(PKG) | grep -vxFf <(printf 'github.com/mwqueue/mw/%
 race: ## run the short, concurrent tests under the race detector
 	$(FAST_COMPILE) CGO_ENABLED=1 go test $(DEFAULT_GOGC) -race -short -vet=off $(PARALLEL) -timeout 10m -skip '^Test(Script$$|Manual$$|Long)' $(RACE_PACKAGES)
 
+# CI runs the race detector only on these packages, which have most of the concurrent code.
+race-packages:
+	@echo ./zkserver ./coordinator ./submit ./master ./worker ./internal/api/server ./internal/ops ./internal/blobstore
+
 # Fills the build cache for `make race`, without linking or running the tests.
 race-compile:
 	$(FAST_COMPILE) CGO_ENABLED=1 go list -race -test -export $(RACE_PACKAGES) > /dev/null
@@ -89,7 +93,7 @@ lint: ## run gofmt, vet, staticcheck and go mod tidy
 	go mod tidy -diff
 
 interop: build ## test against Apache ZooKeeper, its clients, Chromium and an S3 server; installs missing programs; SKIP=regexp omits tests
-	$(FAST_COMPILE) MW_INTEROP=1 go test $(DEFAULT_GOGC) -count=1 -vet=off -p 2 -parallel 4 -timeout 30m -run 'Interop' -skip '$(SKIP)' \
+	$(FAST_COMPILE) MW_INTEROP=1 go test $(DEFAULT_GOGC) -count=1 -vet=off -p 3 -parallel 4 -timeout 30m -run 'Interop' -skip '$(SKIP)' \
 		$$(grep -rl '^func TestInterop' --include=*_test.go $(SLOWEST) . | xargs -n1 dirname)
 
 demo: build ## run commands while workers are scaled and killed and the master is killed; takes under two minutes

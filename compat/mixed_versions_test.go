@@ -235,7 +235,8 @@ func TestInteropClientChecksMasterCapabilities(t *testing.T) {
 	upgraded := start(t, mwtest.Config{Binary: current, Servers: old.Servers()})
 	client := must(queue.Open(queue.Config{Coordinator: coordinator.Config{Servers: []string{old.Servers()}}}))(t)
 	defer client.Close()
-	spec := task.Spec{Shell: "true", Requires: task.Words()}
+	words := task.Words()
+	spec := task.Spec{Shell: "true", Requires: words[len(words)-16:]} // A spec may list at most 32 capabilities.
 
 	master := must(old.StartMaster("old"))(t)
 	await(t, "a master", func() bool {
