@@ -83,7 +83,7 @@ func (f *flow) addStep() task.Step {
 	name := strconv.Itoa(len(f.steps))
 	step, elements := task.Step{Name: name, Spec: task.Spec{Handler: "work", Name: name}}, 1
 	if f.rand.IntN(2) == 0 {
-		step.Spec.Array, elements = &task.Array{Count: flowItems}, flowItems
+		step.Spec.Array, elements = &task.Array{First: 1, Count: flowItems}, flowItems
 	}
 	isElementWise := false
 	for i, before := range f.steps {
@@ -108,6 +108,7 @@ func (f *flow) addStep() task.Step {
 
 func (f *flow) work(ctx context.Context, t worker.Task) ([]byte, error) {
 	n := must(strconv.Atoi(t.Name))
+	t.Index = max(t.Index-1, 0) // Arrays and fan-outs count from 1, but the model uses positions.
 	f.mu.Lock()
 	s := f.steps[n]
 	if s.succeeded[t.Index] && !f.wasCancelled {
