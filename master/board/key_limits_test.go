@@ -137,8 +137,10 @@ func TestEachKeyHasItsOwnLimit(t *testing.T) {
 	if got := r.Place(Unit{Task: 2}).Key; got == nil || got.Used != 2 || len(got.By) != 2 {
 		t.Errorf("the state of t:a is %+v", got)
 	}
-	r.finish("w0", 2)
-	r.expect(t, "after two tasks", "t:c t:a")
+	r.finish("w0", 1)
+	r.expect(t, "after one task", "t:c")
+	r.finish("w0", 1)
+	r.expect(t, "after two tasks", "t:a")
 	r.setLimit("t:*", "3")
 	r.expect(t, "with a higher limit", "t:b")
 }

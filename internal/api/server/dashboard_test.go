@@ -1,11 +1,13 @@
 package server
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops/dashboard"
 	"github.com/mwqueue/mw/internal/webui"
 )
 
@@ -23,6 +25,21 @@ func (f *fixture) eventually(part, token, line string) {
 	}
 }
 
+// attemptsInTimeline counts attempts instead of bars, because the timeline merges short bars.
+func (f *fixture) attemptsInTimeline(token string) (n int) {
+	f.t.Helper()
+	var timeline dashboard.Timeline
+	if err := json.Unmarshal([]byte(f.expect(200, "", token, "GET /v1/cluster/timeline", "").text), &timeline); err != nil {
+		f.t.Fatal(err)
+	}
+	for _, lane := range timeline.Lanes {
+		for _, bar := range lane.Bars {
+			n += max(1, bar.Count)
+		}
+	}
+	return n
+}
+
 func TestDashboardRoutes(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -37,7 +54,7 @@ func TestDashboardRoutes(t *testing.T) {
 	f.eventually(`"total":1`, "bob", "GET /v1/tasks/search?state=held")
 	f.expect(204, "", "bob", "POST /v1/tasks/"+held+"/release", "")
 	f.eventually(`"total":1`, "bob", "GET /v1/tasks/search?state=done&owner=bob")
-	f.eventually(`"id":"`+sweep+`.2"`, "viewer", "GET /v1/cluster/timeline")
+	f.await("two tasks and two elements in the timeline", func() bool { return f.attemptsInTimeline("viewer") == 4 })
 
 	f.expect(200, "\n1,'=1+1,done,0,", "alice", "GET /v1/tasks/"+sweep+"/elements/csv", "")
 	for _, query := range []string{"tasks/search?state=nope", "tasks/search?limit=501", "cluster/metrics?from=soon", "cluster/timeline?from=1h&to=2h", "tasks/" + sweep + "/elements/map?from=2"} {
