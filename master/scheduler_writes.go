@@ -91,12 +91,9 @@ func (w writer) execute(ctx context.Context, moves []board.Move) (out []board.Ou
 				}
 			}
 			w.log.Debug().Stringer("op", refusal.Op).Err(refusal.Err).Msg("move refused")
-			failed := moves[i : i+1]
-			if result.BlamesWorker() {
-				failed = movesTo(moves, moves[i].To)
-			}
+			var failed []board.Move
+			failed, moves = splitFailed(moves, i, result)
 			out = append(out, board.Outcomes(failed, result, refusal)...)
-			moves = slices.DeleteFunc(slices.Clone(moves), func(m board.Move) bool { return contains(failed, m) })
 		case errors.Is(err, coordinator.ErrNoServer):
 			if err := pause.Wait(ctx); err != nil {
 				return out, err
@@ -130,17 +127,18 @@ func (w writer) write(ctx context.Context, ops []coordinator.Op) (zxid int64, er
 	return zxid, err
 }
 
-// movesTo returns the moves whose target is the given worker.
-func movesTo(moves []board.Move, worker string) []board.Move {
-	return slices.DeleteFunc(slices.Clone(moves), func(m board.Move) bool { return m.To != worker })
-}
-
-// contains reports whether m is one of the moves. Kind, unit and source worker identify a move
-// within a batch.
-func contains(moves []board.Move, m board.Move) bool {
-	return slices.ContainsFunc(moves, func(o board.Move) bool {
-		return o.Kind == m.Kind && o.Unit == m.Unit && o.From == m.From
-	})
+// splitFailed separates the rejected move at index i from the other moves. If the result blames its
+// target worker, all moves to that worker count as failed. A duplicate of the rejected move is kept,
+// because the two may only have conflicted with each other.
+func splitFailed(moves []board.Move, i int, result board.Result) (failed, rest []board.Move) {
+	for j, m := range moves {
+		if j == i || result.BlamesWorker() && m.To == moves[i].To {
+			failed = append(failed, m)
+		} else {
+			rest = append(rest, m)
+		}
+	}
+	return failed, rest
 }
 
 // isDefinite reports whether ZooKeeper rejected a request permanently: nothing was written, and a
