@@ -81,6 +81,13 @@ func (e *Ensemble) mayAnswerGuest(address string) bool {
 	return e.TLS.On() || isLoopback(address) || slices.ContainsFunc(e.Members, func(m Member) bool { return !isLoopback(m.Address) })
 }
 
+// usesTCP reports whether the members are connected by the operating system's network. Any other
+// network may be a simulation in virtual time.
+func (e *Ensemble) usesTCP() bool {
+	_, isTCP := e.Listener.(*net.TCPListener)
+	return e.Dial == nil && (e.Listener == nil || isTCP)
+}
+
 // isLoopback reports whether an address is certainly on this machine.
 func isLoopback(address string) bool {
 	host, _, err := net.SplitHostPort(address)

@@ -98,6 +98,11 @@ type Config struct {
 	// (the group commit delay). Default: 0, which disables both inline applying and the delay.
 	InlineBytes int
 
+	// KernelTimer drives the Raft loop with a timerfd on Linux, instead of the runtime's timer. That
+	// saves a fifth of an idle ensemble's CPU time ("make bench-queue FLAGS='-queues mw-three -figures rest'").
+	// It must be false in virtual time.
+	KernelTimer bool
+
 	// FS is the file system. Default: the operating system's.
 	FS wal.FS
 }

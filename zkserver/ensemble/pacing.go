@@ -24,8 +24,8 @@ const (
 
 	// overdueTicks is the silence of the leader after which a follower wakes for every tick. It is
 	// below electionTicks, so a follower that was paused reads its messages before it campaigns.
-	// It is above two heartbeat intervals, because the runtime still wakes briefly at the original
-	// time of a postponed timer.
+	// It is above two heartbeat intervals, because the runtime's timer still wakes the process at
+	// its original time after it was postponed.
 	overdueTicks = 2*restTicks + heartbeatTicks
 )
 

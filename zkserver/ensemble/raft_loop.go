@@ -37,9 +37,11 @@ type loop struct {
 	// mu is held for each turn, by the loop's goroutine or by a caller of runOrWake. It protects
 	// everything that the loop owns.
 	mu      sync.Mutex
-	timer   *time.Timer // nil while the loop is not running
+	timer   loopTimer // nil while the loop is not running
 	started time.Time
 	timerAt time.Duration // when the timer fires, relative to the start
+
+	useKernelTimer bool // see Config.KernelTimer
 
 	id      membership.Identity
 	raft    *raft.RawNode
@@ -126,10 +128,11 @@ type loop struct {
 //
 // After each event, ready dispatches Raft's output.
 func (l *loop) run(ctx context.Context) error {
-	timer := time.NewTimer(0)
-	defer timer.Stop()
+	timer := l.newTimer()
+	defer timer.Close()
 	l.setTimer(timer)
 	defer l.setTimer(nil)
+	signal(l.net.wake) // the first turn sets the timer
 	for {
 		select {
 		case <-ctx.Done():
@@ -140,7 +143,6 @@ func (l *loop) run(ctx context.Context) error {
 		case <-l.reads.wake:
 		case <-l.unlogged.wake:
 		case <-l.leaderTransfer.wake:
-		case <-timer.C:
 		}
 		l.mu.Lock()
 		err := l.runTurnLocked()
@@ -152,7 +154,7 @@ func (l *loop) run(ctx context.Context) error {
 }
 
 // setTimer starts the loop's clock. A nil timer stops the loop.
-func (l *loop) setTimer(t *time.Timer) {
+func (l *loop) setTimer(t loopTimer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.timer, l.started = t, alignedStart(time.Now())
