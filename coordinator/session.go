@@ -119,6 +119,9 @@ func (s *Session) Renewed() <-chan struct{} { return s.lease.renewed }
 // SetProbeInterval lengthens the time between the probes that renew the lease, up to a quarter of the
 // session timeout. The session then takes that much longer to leave an unresponsive server, and survives
 // only a correspondingly shorter outage. A d of zero restores the default, which is usually a second.
+//
+// The periodic reads of followed paths slow down too: from one per minute to one per 60 times d, but at least
+// one per 10 minutes. Watches are not affected.
 func (s *Session) SetProbeInterval(d time.Duration) {
 	if old := s.lease.interval.Swap(int64(d)); int64(d) < old && s.lease.slowed.Load() {
 		signal(s.lease.shortened)

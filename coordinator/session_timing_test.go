@@ -287,6 +287,32 @@ func TestFollowersResync(t *testing.T) {
 	})
 }
 
+func TestSlowProbesSlowDownResyncsButNotWatches(t *testing.T) {
+	for interval, perHour := range map[time.Duration]int{time.Millisecond: 60, 5 * time.Second: 12, time.Hour: 6} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg, _ := inMemory(t)
+			s := connect(t, cfg)
+			s.SetProbeInterval(interval)
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			states, n := s.FollowData(ctx, "/setting"), 0
+			for began := time.Now(); time.Since(began) < time.Hour; n++ {
+				<-states
+			}
+			if n < perHour*2/3 || n > 2*perHour+2 {
+				t.Errorf("probe interval %v: got %d states in an idle hour, want about %d", interval, n, perHour)
+			}
+			began := time.Now()
+			if _, err := s.Create(ctx, "/setting", nil, coordinator.Persistent); err != nil {
+				t.Fatal(err)
+			}
+			if d := <-states; !d.Exists || time.Since(began) > time.Second {
+				t.Errorf("probe interval %v: %+v after %v, want the new znode immediately", interval, d, time.Since(began))
+			}
+		})
+	}
+}
+
 func TestCloseIsFast(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, _ := inMemory(t)

@@ -88,8 +88,9 @@ func (s *Session) FollowData(ctx context.Context, path string) <-chan Data {
 
 // These constants determine how often a followed path is read.
 const (
-	resyncInterval = time.Minute // between reads if no watch fires, ±50 %
-	pollInterval   = time.Second // between reads if no watch could be set, ±50 %
+	resyncInterval    = time.Minute // between reads if no watch fires, ±50 %
+	maxResyncSlowdown = 10          // see [Session.SetProbeInterval]
+	pollInterval      = time.Second // between reads if no watch could be set, ±50 %
 	// pollSpacing limits the total polling rate: with n polled paths, each path's interval is at
 	// least n times this value.
 	pollSpacing         = 2 * time.Millisecond
@@ -157,5 +158,8 @@ func (p *resyncPacer) start(watched bool) (due <-chan time.Time, stop func()) {
 }
 
 // interval returns the time between periodic reads of a watched path. The interval is longer if the
-// session timeout is several hours, as it is in tests that run in virtual time.
-func (p *resyncPacer) interval() time.Duration { return max(resyncInterval, p.lease.timeout()/24) }
+// session probes less often, or if its timeout is several hours, as it is in tests that run in virtual time.
+func (p *resyncPacer) interval() time.Duration {
+	slowdown := min(time.Duration(p.lease.interval.Load())/probeInterval, maxResyncSlowdown)
+	return max(resyncInterval, slowdown*resyncInterval, p.lease.timeout()/24)
+}

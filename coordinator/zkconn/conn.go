@@ -52,15 +52,17 @@ type Handshake struct {
 //   - Credentials are sent even earlier, without waiting for the reply, because the server
 //     processes requests in order. The library sends them only after a reconnect, and blocks all
 //     requests until a reply that may be lost.
+//   - A ping is dropped if a recent request of the library has served the same purpose.
 //   - Under load, one system call carries many requests or replies.
 //   - Most requests bypass the library (see [Call]), and so do all watches and events.
 //
 // One goroutine at a time may call Read, and one may call Write.
 type conn struct {
 	net.Conn
-	maxWait     atomic.Int64           // timeout for a read or a write, in nanoseconds
-	onHandshake func(Handshake, error) // called when the handshake succeeds or fails
-	broken      atomic.Bool            // a read has failed
+	maxWait     atomic.Int64              // timeout for a read or a write, in nanoseconds
+	onHandshake func(Handshake, error)    // called when the handshake succeeds or fails
+	broken      atomic.Bool               // a read has failed
+	answeredAt  atomic.Pointer[time.Time] // when the library last received a reply to a request other than a ping
 
 	// These fields are owned by the reader goroutine.
 	handshake []byte        // the bytes of the handshake received so far
@@ -212,8 +214,23 @@ func (c *conn) Write(b []byte) (int, error) {
 		c.checkOnly = setSeen(b, c.seen.Load(), c.checkOnly)
 		c.sent = time.Now() // The first frame is the connect request. Record its time before its reply can be read.
 	}
-	c.out.send(b)
+	if !c.isRedundantPing(b) {
+		c.out.send(b)
+	}
 	return len(b), nil
+}
+
+// isRedundantPing reports whether a frame is a ping that closely follows the reply to another request, such as a
+// session's probe. The library pings every third of the session timeout, even on a busy connection.
+//
+// "Closely" is a little more than a quarter of the session timeout, which is the longest interval between probes.
+// The ping that follows a dropped ping is thus still sent before the read deadline.
+func (c *conn) isRedundantPing(frame []byte) bool {
+	at := c.answeredAt.Load()
+	if at == nil || len(frame) < 8 || int32(binary.BigEndian.Uint32(frame[4:])) != wire.XidPing {
+		return false
+	}
+	return time.Since(*at) < time.Duration(c.maxWait.Load())*2/5
 }
 
 // setSeen overwrites the last seen zxid in the connect request b. The client library's own value is

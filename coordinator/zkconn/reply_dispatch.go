@@ -68,6 +68,9 @@ func (c *conn) nextReply() error {
 		err = c.checkAuth(code)
 	case xid == wire.XidWatch, xid == wire.XidSetWatches, xid >= firstXid:
 	default:
+		if xid != wire.XidPing {
+			c.answeredAt.Store(new(time.Now()))
+		}
 		c.observeZxid(xid, zxid)
 		c.left = 4 + size
 		return c.checkOldest()
@@ -158,6 +161,7 @@ func (c *conn) sendLocked(call *Call) {
 		c.pending = append(c.pending, call)
 	}
 	c.out.addLocked(call.frames)
+	call.releaseFrames()
 }
 
 func (c *conn) nextXid() int32 { return firstXid | c.xids.Add(1)&(firstAwait-firstXid-1) }

@@ -3,6 +3,7 @@ package zkconn
 import (
 	"encoding/binary"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/go-zookeeper/zk"
@@ -49,6 +50,7 @@ const (
 // exception is an await from [NewAwait], whose replies arrive when its condition becomes true.
 type Call struct {
 	frames   []byte    // the encoded requests; Call.stamp fills in their xid
+	pooled   *[]byte   // not nil if frames comes from framePool
 	requests []request // one entry per request
 	answers  []Answer  // appended to by the reader goroutine until done is closed
 	done     chan struct{}
@@ -75,7 +77,30 @@ func NewCall(n int) *Call {
 }
 
 // Grow preallocates space for the given number of bytes of requests.
-func (c *Call) Grow(bytes int) { c.frames = slices.Grow(c.frames, bytes) }
+func (c *Call) Grow(bytes int) {
+	if len(c.frames) == 0 && minPooledFrames <= bytes && bytes <= maxPooledFrames {
+		c.pooled = framePool.Get().(*[]byte)
+		c.frames = (*c.pooled)[:0]
+	}
+	c.frames = slices.Grow(c.frames, bytes)
+}
+
+// framePool holds the buffers of large calls, such as a multi that assigns or reports many tasks.
+var framePool = sync.Pool{New: func() any { return new([]byte) }}
+
+const (
+	minPooledFrames = 2 << 10
+	maxPooledFrames = 256 << 10
+)
+
+// releaseFrames is called once the call's requests have been copied to the connection.
+func (c *Call) releaseFrames() {
+	if c.pooled != nil {
+		*c.pooled = c.frames
+		framePool.Put(c.pooled)
+		c.frames, c.pooled = nil, nil
+	}
+}
 
 // Read adds a read of one znode. If watch is true, the reply has an [Answer.Watch].
 func (c *Call) Read(op Op, path string, watch bool) {
