@@ -105,7 +105,7 @@ func Open(cfg Config) (*Client, error) {
 		master:     masterClient{servers: cfg.Coordinator.Servers, log: cfg.Log},
 	}
 	c.keyed = newKeyedWriter(&c.index)
-	c.singles.Send, c.singles.Select = sendUnkeyed, selectUnkeyed
+	c.singles.Send, c.singles.Select, c.singles.MaxLinger = sendUnkeyed, selectUnkeyed, unkeyedLinger
 	c.completions.Send, c.leader.Send, c.keyProbes.Send = readCompletions, readLeaderInfo, c.probeKeys
 	return c, nil
 }

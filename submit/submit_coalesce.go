@@ -187,6 +187,11 @@ type singleCreate struct {
 	at snapshot
 }
 
+// unkeyedLinger is how long a transaction without idempotency keys may wait for the callers of the previous
+// transaction. On three servers, waiting raises the rate of 16 callers by about a fifth
+// ("make bench-queue FLAGS='-queues mw-three -figures single'").
+const unkeyedLinger = time.Millisecond
+
 // createSingle creates one task without an idempotency key, possibly in a shared transaction. If
 // another task causes that transaction to fail, createSingle retries separately.
 func (c *Client) createSingle(ctx context.Context, s *coordinator.Session, one singleCreate) ([]coordinator.OpResult, error) {

@@ -19,8 +19,8 @@ import (
 var ErrNotSent = errors.New("submit: the request was not sent")
 
 // A Coalescer batches concurrent requests of type Q and returns a response of type A to each caller.
-// If no batch is in flight, a request is sent immediately, on the caller's goroutine. Otherwise the
-// request joins the next batch. Requests of different sessions never share a batch.
+// If no batch is in flight or lingers, a request is sent immediately, on the caller's goroutine. Otherwise
+// the request joins the next batch. Requests of different sessions never share a batch.
 //
 // A Coalescer is safe for concurrent use. Its exported fields must not change after the first use.
 type Coalescer[Q, A any] struct {
@@ -48,7 +48,8 @@ type Coalescer[Q, A any] struct {
 
 	// MaxLinger, if positive, lets a batch wait for the callers of the previous batch to send their next
 	// requests. Otherwise such callers form two groups that take turns. A batch waits no longer than the
-	// previous batch took. MaxLinger requires a Semaphore.
+	// previous batch took. Without Callers, a batch waits only for a medium-sized group, and a wait that
+	// times out makes the next batches skip theirs, with exponential backoff.
 	MaxLinger time.Duration
 
 	// Callers, if not nil, counts the goroutines that are in Do or are preparing to call it.
@@ -58,6 +59,7 @@ type Coalescer[Q, A any] struct {
 	burstBegan, lastSent time.Time
 	lastTook             time.Duration
 	callers              int // the requests that were queued or in flight when the previous batch completed
+	skip, skipped        int // the waits that are still to be skipped, and the length of the last backoff
 
 	mu        sync.Mutex // protects the fields below
 	busy      bool       // a goroutine is sending a batch, and will check the queue when it is done
@@ -80,7 +82,7 @@ func (c *Coalescer[Q, A]) Do(ctx context.Context, s *coordinator.Session, reques
 	c.mu.Lock()
 	idle := !c.busy
 	c.busy = true
-	if idle && c.Semaphore == nil {
+	if idle && c.Semaphore == nil && (c.skip > 0 || c.lingerTimeLocked() <= 0) {
 		// Callers that shared a batch tend to send their next requests at the same time, so yield
 		// to let them join the queue. Without recent contention, yielding would only wake an idle
 		// processor.
@@ -185,19 +187,47 @@ func (c *Coalescer[Q, A]) drain() {
 func (c *Coalescer[Q, A]) linger() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if left := min(c.lastTook, c.MaxLinger) - time.Since(c.lastSent); left > 0 && len(c.queue) < c.callers {
-		complete := make(chan struct{})
-		c.complete = complete
-		c.mu.Unlock()
-		select {
-		case <-complete:
-		case <-time.After(left):
-		}
-		c.mu.Lock()
-		c.complete = nil
+	left := c.lingerTimeLocked()
+	if left <= 0 {
+		return len(c.queue)
+	}
+	if c.skip > 0 {
+		c.skip--
+		return len(c.queue)
+	}
+	complete := make(chan struct{})
+	c.complete = complete
+	c.mu.Unlock()
+	select {
+	case <-complete:
+	case <-time.After(left):
+	}
+	c.mu.Lock()
+	c.complete = nil
+	if len(c.queue) >= c.callers {
+		c.skipped /= 2
+	} else if c.Callers == nil {
+		c.skipped = min(2*c.skipped+1, maxSkippedLingers)
+		c.skip = c.skipped
 	}
 	return len(c.queue)
 }
+
+// lingerTimeLocked returns how much longer the next batch may wait for the callers of the previous batch.
+func (c *Coalescer[Q, A]) lingerTimeLocked() time.Duration {
+	if len(c.queue) >= c.callers || c.Callers == nil && (c.callers < minLingerCallers || c.callers > maxLingerCallers) {
+		return 0
+	}
+	return min(c.lastTook, c.MaxLinger) - time.Since(c.lastSent)
+}
+
+const (
+	// Fewer callers gain too little from a wait. More callers fill their batches without one.
+	minLingerCallers = 4
+	maxLingerCallers = 128
+
+	maxSkippedLingers = 255
+)
 
 // pause waits for MinGap if n requests are queued and the current burst is over.
 func (c *Coalescer[Q, A]) pause(n int) {

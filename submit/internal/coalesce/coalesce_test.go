@@ -163,23 +163,49 @@ func TestBurstPostponesMinGap(t *testing.T) {
 
 // Without lingering, callers that repeat their requests form two groups, and each request takes two turns.
 func TestLingerKeepsCallersTogether(t *testing.T) {
+	for _, hasSemaphore := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			d := newDoubler()
+			if d.MaxLinger = time.Minute; hasSemaphore {
+				d.Semaphore = make(chan struct{}, 1)
+			}
+			var wg sync.WaitGroup
+			start := time.Now()
+			for i := range 4 {
+				wg.Go(func() {
+					for range 10 {
+						time.Sleep(time.Duration(i+1) * time.Millisecond)
+						if _, err := d.Do(t.Context(), nil, i); err != nil {
+							t.Error(err)
+						}
+					}
+				})
+			}
+			if wg.Wait(); time.Since(start) > 13*time.Second {
+				t.Errorf("10 rounds of 1 s took %v; with a semaphore: %v", time.Since(start), hasSemaphore)
+			}
+		})
+	}
+}
+
+// Callers that send only one request never complete a group, so few batches may wait for them.
+func TestLingerBacksOffIfCallersDoNotReturn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		const batches, linger = 25, 100 * time.Millisecond
 		d := newDoubler()
-		d.Semaphore, d.MaxLinger = make(chan struct{}, 1), time.Minute
+		d.MaxLinger = linger
 		var wg sync.WaitGroup
 		start := time.Now()
-		for i := range 4 {
+		for i := range 5 * batches {
 			wg.Go(func() {
-				for range 10 {
-					time.Sleep(time.Duration(i+1) * time.Millisecond)
-					if _, err := d.Do(t.Context(), nil, i); err != nil {
-						t.Error(err)
-					}
+				if _, err := d.Do(t.Context(), nil, i); err != nil {
+					t.Error(err)
 				}
 			})
 		}
-		if wg.Wait(); time.Since(start) > 13*time.Second {
-			t.Errorf("10 rounds of 1 s took %v", time.Since(start))
+		wg.Wait()
+		if waits := (time.Since(start) - time.Duration(len(d.batches))*time.Second) / linger; waits < 1 || waits > 5 {
+			t.Errorf("%d of %d batches waited, want 1 to 5", waits, len(d.batches))
 		}
 	})
 }
