@@ -106,9 +106,12 @@ func (a *Assignment) scan(name, value []byte) bool {
 	return false
 }
 
+// assignmentFieldBytes is the usual size of an encoded assignment without its spec.
+const assignmentFieldBytes = 80
+
 // Encode is the inverse of [ParseAssignment].
 func (a Assignment) Encode() []byte {
-	var o objectWriter
+	o := objectWriter{append(make([]byte, 0, assignmentFieldBytes+len(a.Spec)), '{')}
 	o.number("attempt", int64(a.Attempt))
 	o.number("term", int64(a.Term))
 	o.number("lost", int64(a.Lost))

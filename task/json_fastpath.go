@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 )
@@ -13,9 +14,9 @@ import (
 const maxNesting = 20
 
 // scanFields is the fast path for decoding records. It calls visit with the name and raw value of
-// each field of a JSON object. It returns false if the object contains white space, escapes or deep
+// each field of a JSON object. It returns false if the object contains white space or deep
 // nesting, or if visit returns false. The caller must then fall back to encoding/json, so the
-// result is the same either way.
+// result is the same either way. Escapes in names are not decoded, so visit must reject unknown names.
 //
 // Most records can use the fast path, which is ten times faster than encoding/json. Together with
 // objectWriter, it saves up to a quarter of a no-op task's CPU time: 25 µs of 90 µs.
@@ -24,7 +25,7 @@ func scanFields(data []byte, visit func(name, value []byte) bool) bool {
 	return s.object(0, visit) && len(s.rest) == 0
 }
 
-// A scanner consumes JSON that has no white space or escapes. Its methods return false on any other
+// A scanner consumes JSON that has no white space. Its methods return false on any other
 // input, and on nesting deeper than maxNesting.
 type scanner struct{ rest []byte }
 
@@ -104,7 +105,7 @@ func (s *scanner) literal(w string) bool {
 	return ok
 }
 
-// quoted consumes a JSON string that has no escapes.
+// quoted consumes a JSON string.
 func (s *scanner) quoted() bool {
 	if len(s.rest) == 0 || s.rest[0] != '"' {
 		return false
@@ -114,11 +115,30 @@ func (s *scanner) quoted() bool {
 		case c == '"':
 			s.rest = s.rest[i+1:]
 			return true
-		case c == '\\' || c < ' ':
+		case c < ' ':
 			return false
+		case c == '\\':
+			n := escapeLen(s.rest[i+1:])
+			if n == 0 {
+				return false
+			}
+			i += n
 		}
 	}
 	return false
+}
+
+// escapeLen returns the length of the escape sequence at the start of b, whose backslash has been
+// consumed. It returns 0 if the sequence is invalid.
+func escapeLen(b []byte) int {
+	const hexDigits = "0123456789abcdefABCDEF"
+	switch {
+	case len(b) > 0 && strings.IndexByte(`"\/bfnrt`, b[0]) >= 0:
+		return 1
+	case len(b) >= 5 && b[0] == 'u' && len(bytes.TrimLeft(b[1:5], hexDigits)) == 0:
+		return 5
+	}
+	return 0
 }
 
 func (s *scanner) number() bool {
@@ -151,8 +171,14 @@ func scanString[T ~string](value []byte, to *T) bool {
 	if value[0] != '"' || !utf8.Valid(value) {
 		return false
 	}
-	*to = T(value[1 : len(value)-1])
-	return true
+	if bytes.IndexByte(value, '\\') < 0 {
+		*to = T(value[1 : len(value)-1])
+		return true
+	}
+	var text string
+	err := json.Unmarshal(value, &text) // Decoding a string does not need the costly reflection on a struct.
+	*to = T(text)
+	return err == nil
 }
 
 // scanNumber reports whether value is an integer that fits into T. If so, it stores the integer in

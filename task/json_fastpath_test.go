@@ -34,7 +34,7 @@ func checkScan(t *testing.T, data []byte) (assignment, attempt, spec bool) {
 }
 
 func TestMostRecordsAreReadWithoutReflection(t *testing.T) {
-	spec := Spec{Key: "k", Handler: "résize", Payload: json.RawMessage(`{"a":[1,-2.5e3,true,null,{}],"b":"c d"}`), Retries: 3, Queue: "q"}.Encode()
+	spec := Spec{Key: "k", Handler: "résize", Name: "\"a\"\t\\\u2028", Payload: json.RawMessage(`{"a":[1,-2.5e3,true,null,{}],"b\"":"c d\u00e9\/"}`), Retries: 3, Queue: "q"}.Encode()
 	now := time.Date(2027, 1, 5, 3, 0, 0, 123456789, time.UTC)
 	if _, _, ok := checkScan(t, spec); !ok {
 		t.Errorf("spec %s", spec)
@@ -42,11 +42,12 @@ func TestMostRecordsAreReadWithoutReflection(t *testing.T) {
 	if ok, _, _ := checkScan(t, Assignment{Attempt: 2, Term: 7, Waited: 1, Lost: 1, Started: now.UnixMilli(), Alone: true, Spec: InlineSpec(spec)}.Encode()); !ok {
 		t.Error("assignment")
 	}
-	if _, ok, _ := checkScan(t, Attempt{Worker: "w", Started: now, Ended: now, Outcome: OutcomeDone, Exit: 3, Stdout: Tail("a b"), StdoutBytes: 3}.Encode()); !ok {
+	if _, ok, _ := checkScan(t, Attempt{Worker: "w", Started: now, Ended: now, Outcome: OutcomeDone, Exit: 3, Stdout: Tail("a b\n"), StdoutBytes: 3}.Encode()); !ok {
 		t.Error("attempt")
 	}
 	for _, unusual := range []string{
-		"", "{", "{}x", `{"a":1}`, `{"key":"a",}`, `{"key":"a"}}`, `{"key":"a" }`, `{"key":null}`, `{"Key":"a"}`, `{"key":"a\n"}`, "{\"key\":\"\xff\"}",
+		"", "{", "{}x", `{"a":1}`, `{"key":"a",}`, `{"key":"a"}}`, `{"key":"a" }`, `{"key":null}`, `{"Key":"a"}`, "{\"key\":\"\xff\"}",
+		`{"key":"\x"}`, `{"key":"\u12"}`, `{"key":"\u12g4"}`, `{"key":"a\"}`, `{"key":"a\`, `{"k\u0065y":"a"}`, `{"payload":"\q"}`,
 		`{"retries":01}`, `{"retries":1.5}`, `{"retries":1e2}`, `{"retries":99999999999999999999}`, `{"payload":{a}}`, `{"payload":[1,]}`, `{"payload":tru}`,
 		`{"payload":-}`, `{"payload":1.}`, `{"payload":1e}`, `{"argv":["a",1]}`, `{"argv":"a"}`, `{"payload":` + strings.Repeat("[", 30) + strings.Repeat("]", 30) + "}",
 	} {
