@@ -85,6 +85,7 @@ func (r reader) counterparts(ctx context.Context, id task.ID) (decided []workflo
 // specIfAny returns the zero spec if the task is not in /tasks or is invalid.
 func (r reader) specIfAny(ctx context.Context, id task.ID) (task.Spec, error) {
 	data, stat, err := r.s.Get(ctx, task.Path(id))
-	a, _ := parseTask(coordinator.Got{Bytes: data, Stat: stat, Err: err})
+	var a board.Answer
+	parseTask(&coordinator.Got{Bytes: data, Stat: stat, Err: err}, &a)
 	return a.Spec, a.Err
 }

@@ -41,29 +41,31 @@ func (r reader) answerAll(ctx context.Context, questions []board.Question, answe
 			paths[i] = task.Path(q.Unit.ID())
 		}
 	}
-	var done []readResult
+	done := newAnswers()
 	var rest sync.WaitGroup
-	for i, first := range r.s.GetEach(ctx, paths) {
-		q := &questions[i]
-		if a, ok := r.answerFromFirst(*q, first); ok {
-			if done == nil {
-				done = newAnswers()
-			}
-			done = append(done, readResult{*q, a})
+	firsts := r.s.GetEach(ctx, paths)
+	for i := range firsts {
+		q, first := &questions[i], &firsts[i]
+		// Fill in the result in place, because it is too large to copy for every task.
+		done = slices.Grow(done, 1)[:len(done)+1]
+		result := &done[len(done)-1]
+		if result.question = *q; r.answerFromFirst(q, first, &result.answer) {
 			continue
 		}
-		first := first // Copy the loop variable, so that it escapes to the heap only in this branch and not in every iteration.
-		rest.Go(func() { answers <- []readResult{{*q, r.answer(ctx, *q, first)}} })
+		*result, done = readResult{}, done[:len(done)-1]
+		rest.Go(func() { answers <- []readResult{{*q, r.answer(ctx, *q, *first)}} })
 	}
 	if len(done) > 0 {
 		answers <- done
+	} else {
+		recycle(done)
 	}
 	rest.Wait()
 }
 
 // answerPool holds buffers that each have room for readBatch results. A result contains a whole
 // spec, and each task needs two results. Without the pool, these buffers would be a quarter of the
-// master's garbage.
+// master's garbage. The pooled buffers are zeroed.
 var answerPool = sync.Pool{New: func() any { return new([readBatch]readResult) }}
 
 func newAnswers() []readResult { return answerPool.Get().(*[readBatch]readResult)[:0] }
@@ -76,19 +78,21 @@ func recycle(some []readResult) {
 	}
 }
 
-// answerFromFirst answers a question from its first read. ok is false if more reads are needed.
-func (r reader) answerFromFirst(q board.Question, first coordinator.Got) (a board.Answer, ok bool) {
+// answerFromFirst answers a question from its first read, and stores the result in a, which must be
+// zero. It returns false if more reads are needed.
+func (r reader) answerFromFirst(q *board.Question, first *coordinator.Got, a *board.Answer) bool {
 	if q.CountRetries || q.Attempt > 0 {
-		return a, false
+		return false
 	}
-	if beginsWithSpec(q) {
-		a, spec := parseTask(first)
-		return a, first.Err != nil || first.Stat.NumChildren == 0 && (r.keys == nil || !keys.Concerns(spec.Key))
+	if beginsWithSpec(*q) {
+		key := parseTask(first, a)
+		return first.Err != nil || first.Stat.NumChildren == 0 && (r.keys == nil || !keys.Concerns(key))
 	}
 	if errors.Is(first.Err, coordinator.ErrNoAuth) || errors.Is(first.Err, coordinator.ErrNoNode) && q.Read != board.StatusOnly {
-		return a, false
+		return false
 	}
-	return parseStatus(first), true
+	parseStatus(first, a)
+	return true
 }
 
 // beginsWithSpec reports whether a question starts by reading the task's spec. Other questions
@@ -169,21 +173,23 @@ func (r reader) status(ctx context.Context, id task.ID) board.Answer {
 }
 
 // statusOf converts the read of a status znode to an answer.
-func (r reader) statusOf(ctx context.Context, id task.ID, got coordinator.Got) board.Answer {
+func (r reader) statusOf(ctx context.Context, id task.ID, got coordinator.Got) (a board.Answer) {
 	if errors.Is(got.Err, coordinator.ErrNoAuth) { // a hand-made, unreadable status still ends the task
 		got.Stat, _, got.Err = r.s.Exists(ctx, task.StatusPath(id))
 	}
-	return parseStatus(got)
+	parseStatus(&got, &a)
+	return a
 }
 
-func parseStatus(got coordinator.Got) board.Answer {
+// parseStatus stores the read of a status znode in a, which must be zero.
+func parseStatus(got *coordinator.Got, a *board.Answer) {
 	switch {
 	case errors.Is(got.Err, coordinator.ErrNoNode):
-		return board.Answer{}
 	case got.Err != nil:
-		return board.Answer{Err: got.Err}
+		a.Err = got.Err
+	default:
+		a.Ended, a.Status, a.Since = true, task.ParseStatus(got.Bytes), got.Stat.Ctime
 	}
-	return board.Answer{Ended: true, Status: task.ParseStatus(got.Bytes), Since: got.Stat.Ctime}
 }
 
 // task reads a task's spec and attempts.
@@ -193,13 +199,13 @@ func (r reader) task(ctx context.Context, id task.ID) board.Answer {
 }
 
 // taskOf converts the read of a spec to an answer, and reads the task's attempts if it has any.
-func (r reader) taskOf(ctx context.Context, id task.ID, got coordinator.Got) board.Answer {
-	a, spec := parseTask(got)
+func (r reader) taskOf(ctx context.Context, id task.ID, got coordinator.Got) (a board.Answer) {
+	key := parseTask(&got, &a)
 	if got.Err != nil {
 		return a
 	}
 	if r.keys != nil {
-		r.keys.TaskRead(ctx, keys.Task{ID: id, Key: spec.Key, Data: got.Bytes, Stat: got.Stat})
+		r.keys.TaskRead(ctx, keys.Task{ID: id, Key: key, Data: got.Bytes, Stat: got.Stat})
 	}
 	if got.Stat.NumChildren > 0 {
 		return r.children(ctx, id, a)
@@ -207,28 +213,34 @@ func (r reader) taskOf(ctx context.Context, id task.ID, got coordinator.Got) boa
 	return a
 }
 
-// parseTask converts the read of a spec to an answer. It also returns the parsed spec, even if that
-// is invalid.
-func parseTask(got coordinator.Got) (board.Answer, task.Spec) {
-	data, stat := got.Bytes, got.Stat
+// parseTask stores the read of a spec in a, which must be zero. It returns the task's key, even if
+// the spec is invalid.
+func parseTask(got *coordinator.Got, a *board.Answer) (key string) {
 	switch {
 	case errors.Is(got.Err, coordinator.ErrNoNode):
-		return board.Answer{Deleted: true}, task.Spec{}
+		a.Deleted = true
+		return ""
 	case got.Err != nil:
-		return board.Answer{Err: got.Err}, task.Spec{}
+		a.Err = got.Err
+		return ""
 	}
-	a := board.Answer{Inline: task.InlineSpec(data), Bytes: len(data), Submitted: stat.Ctime}
-	spec, err := task.ParseSpec(data)
+	created, spec := got.Stat.Ctime, &a.Spec
+	a.Inline, a.Bytes, a.Submitted = task.InlineSpec(got.Bytes), len(got.Bytes), created
+	var err error
+	*spec, err = task.ParseSpec(got.Bytes)
+	key = spec.Key
 	if err == nil && (len(spec.Requires)+len(spec.After) > 0 || spec.Array != nil || spec.Debounce != nil || keylimit.Find(spec.Needs) != "") {
 		err = spec.Validate()
 	}
-	if err == nil { // an invalid spec is left empty; the worker reports the error
-		a.Spec, a.Held = spec, spec.Held
-		if starts := spec.Starts(stat.Ctime); starts.After(stat.Ctime) {
-			a.NotBefore = starts
-		}
+	if err != nil { // an invalid spec is left empty; the worker reports the error
+		*spec = task.Spec{}
+		return key
 	}
-	return a, spec
+	a.Held = spec.Held
+	if starts := spec.Starts(created); starts.After(created) {
+		a.NotBefore = starts
+	}
+	return key
 }
 
 // children reads a task's child znodes, and returns the given answer with the task's attempts,

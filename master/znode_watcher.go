@@ -70,7 +70,8 @@ func tasksRead(all map[string]coordinator.Got) []board.ReadTask {
 	read := make([]board.ReadTask, 0, len(all))
 	for name, got := range all {
 		u, ok := board.ParseUnit(name)
-		if a, spec := parseTask(got); ok && got.Err == nil && got.Stat.NumChildren == 0 && !keys.Concerns(spec.Key) {
+		var a board.Answer
+		if key := parseTask(&got, &a); ok && got.Err == nil && got.Stat.NumChildren == 0 && !keys.Concerns(key) {
 			read = append(read, board.ReadTask{Unit: u, Answer: a})
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"runtime/debug"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -142,8 +143,9 @@ func (w *Worker) runHandler(ctx context.Context, a *attempt, deadline time.Time)
 		return startFailure(&startError{exitNotFound, fmt.Errorf("this worker has no handler %q", a.spec.Handler)})
 	}
 	state := handlerState{limit: w.blobs.resultLimit(ctx), moved: a.moved, s: a.session, file: func() string { return w.dir.attemptPath(a, resultSuffix) }}
+	key := a.idempotencyKey()
 	t := Task{
-		ID: a.task, Name: a.spec.Name, Key: a.submitKey(), IdempotencyKey: a.idempotencyKey(), Payload: a.spec.Payload, Attempt: a.number,
+		ID: a.task, Name: a.spec.Name, Key: a.submitKey(key), IdempotencyKey: key, Payload: a.spec.Payload, Attempt: a.number,
 		Fence: a.fence, Worker: a.instance, Deadline: deadline, GPUs: a.gpus.IDs,
 		After: a.afterDir, Steps: a.stepsDir(), ScheduledAt: a.spec.ScheduledAt, Array: a.unit != nil, Index: a.index(), Secrets: maps.Clone(a.secrets), Labels: maps.Clone(a.spec.Labels), state: &state,
 	}
@@ -209,21 +211,37 @@ var goexitFailure = &handlerFailure{text: "the handler called runtime.Goexit"}
 // callHandler calls h in a separate goroutine, so that runtime.Goexit cannot terminate the caller.
 // The failure is nil if h returned no error.
 func callHandler(ctx context.Context, h Handler, t Task) (out []byte, failure *handlerFailure) {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		failure = goexitFailure
-		defer func() {
-			if v := recover(); v != nil {
-				out, failure = nil, inspectError(&PanicError{v, debug.Stack()})
-			}
-		}()
-		var err error
-		out, err = h(ctx, t)
-		failure = inspectError(err)
-	}()
-	<-done
+	c := handlerCalls.Get().(*handlerCall)
+	c.task, c.done = t, make(chan struct{})
+	go c.run(ctx, h)
+	<-c.done
+	out, failure = c.out, c.failure
+	*c = handlerCall{}
+	handlerCalls.Put(c)
 	return out, failure
+}
+
+// A handlerCall passes a task to a handler's goroutine, and the handler's results back.
+type handlerCall struct {
+	task    Task
+	out     []byte
+	failure *handlerFailure
+	done    chan struct{} // closed when the results are set
+}
+
+var handlerCalls = sync.Pool{New: func() any { return new(handlerCall) }}
+
+func (c *handlerCall) run(ctx context.Context, h Handler) {
+	defer close(c.done)
+	c.failure = goexitFailure
+	defer func() {
+		if v := recover(); v != nil {
+			c.out, c.failure = nil, inspectError(&PanicError{v, debug.Stack()})
+		}
+	}()
+	var err error
+	c.out, err = h(ctx, c.task)
+	c.failure = inspectError(err)
 }
 
 // Permanent wraps err so that a [Handler] that returns it fails the task without further retries.

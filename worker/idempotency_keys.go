@@ -14,11 +14,11 @@ func (a *attempt) idempotencyKey() string {
 	return attempts.IdempotencyKey(a.tree, a.id(), a.spec.Key)
 }
 
-// submitKey returns the value of [Task].Key.
-func (a *attempt) submitKey() string {
+// submitKey returns the value of [Task].Key, given the attempt's idempotency key.
+func (a *attempt) submitKey(idempotencyKey string) string {
 	switch {
 	case a.spec.Key == "": // a scheduled, resubmitted or hand-written task, or a hook
-		return a.idempotencyKey()
+		return idempotencyKey
 	case a.unit != nil:
 		return caller.UnscopedKey(a.spec.Key) + "/" + strconv.Itoa(a.index())
 	}

@@ -187,11 +187,18 @@ func (i *instance) loop(live, stop context.Context, drain <-chan struct{}) error
 	defer timer.Stop()
 	var deadline <-chan time.Time // fires when a graceful stop has taken too long
 	stopped := stop.Done()
+	streak := 0 // consecutive iterations that have handled only finished attempts
 	for {
 		i.advance(live, timer)
 		if i.finished() && !i.shouldLinger(time.Now(), timer) {
 			return errDrained
 		}
+		// Finished attempts are by far the most frequent event, and the select below is expensive.
+		if streak < maxEndedStreak && i.takeEnded() {
+			streak++
+			continue
+		}
+		streak = 0
 		select {
 		case <-live.Done():
 			return context.Cause(live)
@@ -256,10 +263,16 @@ func (i *instance) loop(live, stop context.Context, drain <-chan struct{}) error
 	}
 }
 
-func (i *instance) takeEnded() {
-	for _, e := range i.w.ended.take() {
+// maxEndedStreak limits how many iterations of the loop may skip the other events.
+const maxEndedStreak = 4
+
+// takeEnded handles the attempts that have finished, and reports whether there were any.
+func (i *instance) takeEnded() bool {
+	ended := i.w.ended.take()
+	for _, e := range ended {
 		i.handleAttemptEnd(e)
 	}
+	return len(ended) > 0
 }
 
 // advance starts attempts, writes reports and updates the registration as needed. It then sets the

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sync/semaphore"
@@ -34,9 +35,12 @@ func (c *conn) readLoop(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		more, frame, err := c.receive(ctx, buf)
+		var more bool
 		if reserved > 0 {
+			more, err = c.receiveLarge(ctx)
 			c.srv.input.bytes.Release(reserved)
+		} else {
+			more, buf, err = c.receive(ctx, buf)
 		}
 		if err != nil && c.draining.Load() {
 			continue
@@ -54,10 +58,26 @@ func (c *conn) readLoop(ctx context.Context) error {
 				return err
 			}
 		}
-		if buf = frame; cap(buf) > maxReusedFrame {
+		if cap(buf) > maxReusedFrame {
 			buf = nil
 		}
 	}
+}
+
+// largeFrames holds buffers for large requests, such as a multi that submits many tasks. The
+// connections share these buffers, so that an idle connection keeps none.
+var largeFrames = sync.Pool{New: func() any { return new([]byte) }}
+
+// maxPooledFrame is the capacity of the largest buffer in largeFrames.
+const maxPooledFrame = 256 << 10
+
+// receiveLarge is like [conn.receive], but reads the request into a pooled buffer.
+func (c *conn) receiveLarge(ctx context.Context) (more bool, err error) {
+	buf := largeFrames.Get().(*[]byte)
+	if more, *buf, err = c.receive(ctx, *buf); cap(*buf) <= maxPooledFrame {
+		largeFrames.Put(buf)
+	}
+	return more, err
 }
 
 // receive reads a request and dispatches it. The request is read into buf if it fits. The method
