@@ -9,6 +9,8 @@ import (
 // and none when it is postponed. A [time.Timer] also wakes the monitor thread, and a postponed [time.Timer] still wakes
 // both threads at its original time.
 //
+// A process whose processors are all busy polls rarely, and may notice a Timer hundreds of milliseconds late.
+//
 // A Timer ignores the virtual time of package testing/synctest. It supports one concurrent caller of Wait.
 type Timer struct {
 	file   *os.File

@@ -15,7 +15,11 @@ func NewTimer() (*Timer, error) {
 		return nil, os.NewSyscallError("timerfd_create", err)
 	}
 	t := &Timer{file: os.NewFile(uintptr(fd), "timerfd")}
-	if t.stream, err = NewStream(t.file); err != nil {
+	// Setting a deadline fails if the poller could not register the descriptor.
+	if err = t.file.SetReadDeadline(time.Time{}); err == nil {
+		t.stream, err = NewStream(t.file)
+	}
+	if err != nil {
 		t.Close()
 		return nil, err
 	}

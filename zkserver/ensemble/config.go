@@ -98,8 +98,8 @@ type Config struct {
 	// (the group commit delay). Default: 0, which disables both inline applying and the delay.
 	InlineBytes int
 
-	// KernelTimer drives the Raft loop with a timerfd on Linux, instead of the runtime's timer. That
-	// saves a fifth of an idle ensemble's CPU time ("make bench-queue FLAGS='-queues mw-three -figures rest'").
+	// KernelTimer lets the Raft loop use a timerfd at rest on Linux, besides the runtime's timer. That
+	// saves about 15 % of an idle ensemble's CPU time ("make bench-queue FLAGS='-queues mw-three -figures rest'").
 	// It must be false in virtual time.
 	KernelTimer bool
 

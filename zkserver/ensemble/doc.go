@@ -38,7 +38,7 @@
 //	propose_and_forward.go       forwarding to the leader, and the leader's proposals
 //	raft_loop.go                 the Raft loop
 //	pacing.go                    the loop's timer, under load and at rest
-//	loop_timer.go                the kernel's and the runtime's implementation of that timer
+//	loop_timer.go                the kernel's and the runtime's timers behind it
 //	redundant_messages.go        merges or drops Raft messages that carry nothing new
 //	transport_interface.go       the Transport and Receiver interfaces
 //	peers.go                     peer addresses and outgoing messages

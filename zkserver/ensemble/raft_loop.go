@@ -37,7 +37,7 @@ type loop struct {
 	// mu is held for each turn, by the loop's goroutine or by a caller of runOrWake. It protects
 	// everything that the loop owns.
 	mu      sync.Mutex
-	timer   loopTimer // nil while the loop is not running
+	timer   *loopTimer // nil while the loop is not running
 	started time.Time
 	timerAt time.Duration // when the timer fires, relative to the start
 
@@ -128,11 +128,10 @@ type loop struct {
 //
 // After each event, ready dispatches Raft's output.
 func (l *loop) run(ctx context.Context) error {
-	timer := l.newTimer()
-	defer timer.Close()
+	timer := newLoopTimer(l.useKernelTimer, l.runOrWake)
+	defer timer.close()
 	l.setTimer(timer)
 	defer l.setTimer(nil)
-	signal(l.net.wake) // the first turn sets the timer
 	for {
 		select {
 		case <-ctx.Done():
@@ -143,6 +142,7 @@ func (l *loop) run(ctx context.Context) error {
 		case <-l.reads.wake:
 		case <-l.unlogged.wake:
 		case <-l.leaderTransfer.wake:
+		case <-timer.runtime.C:
 		}
 		l.mu.Lock()
 		err := l.runTurnLocked()
@@ -154,7 +154,7 @@ func (l *loop) run(ctx context.Context) error {
 }
 
 // setTimer starts the loop's clock. A nil timer stops the loop.
-func (l *loop) setTimer(t loopTimer) {
+func (l *loop) setTimer(t *loopTimer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.timer, l.started = t, alignedStart(time.Now())
@@ -180,7 +180,7 @@ func (l *loop) runTurnLocked() error {
 	now := time.Since(l.started)
 	if next := l.handleEvents(now); next != l.timerAt {
 		l.timerAt = next
-		l.timer.Reset(next - now)
+		l.timer.set(now, next, l.allowedLateness())
 	}
 	return l.failed
 }
