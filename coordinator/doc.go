@@ -33,8 +33,9 @@
 // rejects writes, for example because its disk is full.
 //
 // The Follow methods send the current state immediately, after changes, after each reconnect, and
-// about once a minute. They may skip intermediate states, but never the latest state. Watches only
-// reduce latency: if a watch does not fire, a later read detects the change.
+// about once a minute (see [Session.SetProbeInterval]). They may skip intermediate states, but never
+// the latest state. Watches only reduce latency: if a watch does not fire, a later read detects
+// the change.
 // [Session.WatchDirectory] follows thousands of znodes with batched reads.
 //
 // # Limits

@@ -120,8 +120,8 @@ func (s *Session) Renewed() <-chan struct{} { return s.lease.renewed }
 // session timeout. The session then takes that much longer to leave an unresponsive server, and survives
 // only a correspondingly shorter outage. A d of zero restores the default, which is usually a second.
 //
-// The periodic reads of followed paths slow down too: from one per minute to one per 60 times d, but at least
-// one per 10 minutes. Watches are not affected.
+// The interval between the periodic reads of a followed path grows too: to one minute per whole second of d, and
+// at most 10 minutes. A change applies from the path's next read. Watches are not affected.
 func (s *Session) SetProbeInterval(d time.Duration) {
 	if old := s.lease.interval.Swap(int64(d)); int64(d) < old && s.lease.slowed.Load() {
 		signal(s.lease.shortened)

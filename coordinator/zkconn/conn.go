@@ -62,7 +62,7 @@ type conn struct {
 	maxWait     atomic.Int64              // timeout for a read or a write, in nanoseconds
 	onHandshake func(Handshake, error)    // called when the handshake succeeds or fails
 	broken      atomic.Bool               // a read has failed
-	answeredAt  atomic.Pointer[time.Time] // when the library last received a reply to a request other than a ping
+	answeredAt  atomic.Pointer[time.Time] // when the library received its latest reply, not counting pings; nil after a newer request
 
 	// These fields are owned by the reader goroutine.
 	handshake []byte        // the bytes of the handshake received so far
@@ -214,23 +214,23 @@ func (c *conn) Write(b []byte) (int, error) {
 		c.checkOnly = setSeen(b, c.seen.Load(), c.checkOnly)
 		c.sent = time.Now() // The first frame is the connect request. Record its time before its reply can be read.
 	}
-	if !c.isRedundantPing(b) {
-		c.out.send(b)
+	if len(b) < 8 || int32(binary.BigEndian.Uint32(b[4:])) != wire.XidPing {
+		c.answeredAt.Store(nil) // a server that stalls on this request must still receive pings
+	} else if c.wasJustAnswered() {
+		return len(b), nil
 	}
+	c.out.send(b)
 	return len(b), nil
 }
 
-// isRedundantPing reports whether a frame is a ping that closely follows the reply to another request, such as a
-// session's probe. The library pings every third of the session timeout, even on a busy connection.
+// wasJustAnswered reports whether the library's latest request, such as a session's probe, was answered recently.
+// A ping is then redundant. The library pings every third of the session timeout, even on a busy connection.
 //
-// "Closely" is a little more than a quarter of the session timeout, which is the longest interval between probes.
+// "Recently" is a little more than a quarter of the session timeout, which is the longest interval between probes.
 // The ping that follows a dropped ping is thus still sent before the read deadline.
-func (c *conn) isRedundantPing(frame []byte) bool {
+func (c *conn) wasJustAnswered() bool {
 	at := c.answeredAt.Load()
-	if at == nil || len(frame) < 8 || int32(binary.BigEndian.Uint32(frame[4:])) != wire.XidPing {
-		return false
-	}
-	return time.Since(*at) < time.Duration(c.maxWait.Load())*2/5
+	return at != nil && time.Since(*at) < time.Duration(c.maxWait.Load())*2/5
 }
 
 // setSeen overwrites the last seen zxid in the connect request b. The client library's own value is

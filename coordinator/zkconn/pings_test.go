@@ -13,15 +13,17 @@ import (
 func TestPingIsDroppedOnlyAfterRecentReply(t *testing.T) {
 	const timeout = 40 * time.Second
 	for _, tt := range []struct {
-		name string
-		xid  int32         // of the latest reply
-		age  time.Duration // of that reply
-		sent bool
+		name    string
+		xid     int32         // of the latest reply
+		age     time.Duration // of that reply
+		stalled bool          // a newer request has no reply
+		sent    bool
 	}{
-		{"recent probe", 1, time.Second, false},
-		{"slowest probes", 1, timeout / 4, false},
-		{"unanswered probe", 1, timeout * 3 / 10, true},
-		{"recent ping", wire.XidPing, time.Second, true},
+		{"recent probe", 1, time.Second, false, false},
+		{"slowest probes", 1, timeout / 4, false, false},
+		{"overdue probe", 1, timeout * 3 / 10, false, true},
+		{"unanswered probe", 1, time.Second, true, true},
+		{"recent ping", wire.XidPing, time.Second, false, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -39,6 +41,10 @@ func TestPingIsDroppedOnlyAfterRecentReply(t *testing.T) {
 				want := string(request)
 				if tt.sent {
 					want = string(ping) + want
+				}
+				if tt.stalled {
+					want = string(request) + want
+					_, _ = c.Write(request)
 				}
 				_, _ = c.Write(ping)
 				_, _ = c.Write(request)

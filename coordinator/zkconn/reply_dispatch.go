@@ -193,7 +193,7 @@ func (c *conn) addAnswer(call *Call, a Answer) bool {
 }
 
 // checkOldest returns errOverdue if the oldest call has waited too long. It is called for each
-// reply that belongs to the client library. The library's pings ensure that such replies arrive
+// reply that belongs to the client library. Probes and pings ensure that such replies arrive
 // regularly.
 func (c *conn) checkOldest() error {
 	c.out.mu.Lock()

@@ -93,7 +93,7 @@ const (
 	maxPooledFrames = 256 << 10
 )
 
-// releaseFrames is called once the call's requests have been copied to the connection.
+// releaseFrames returns the call's buffer to framePool. The call must not be sent again.
 func (c *Call) releaseFrames() {
 	if c.pooled != nil {
 		*c.pooled = c.frames
