@@ -37,7 +37,7 @@ func (c *conn) readLoop(ctx context.Context) error {
 		}
 		var more bool
 		if reserved > 0 {
-			more, err = c.receiveLarge(ctx)
+			more, err = c.receiveLarge(ctx, int(reserved))
 			c.srv.input.bytes.Release(reserved)
 		} else {
 			more, buf, err = c.receive(ctx, buf)
@@ -65,18 +65,23 @@ func (c *conn) readLoop(ctx context.Context) error {
 }
 
 // largeFrames holds buffers for large requests, such as a multi that submits many tasks. The
-// connections share these buffers, so that an idle connection keeps none.
-var largeFrames = sync.Pool{New: func() any { return new([]byte) }}
+// connections share these buffers, so that an idle connection keeps none. The index is a size class:
+// the buffers' capacity is a multiple of smallFrame, so it barely exceeds the reserved input budget.
+var largeFrames [16]sync.Pool
 
-// maxPooledFrame is the capacity of the largest buffer in largeFrames.
-const maxPooledFrame = 256 << 10
-
-// receiveLarge is like [conn.receive], but reads the request into a pooled buffer.
-func (c *conn) receiveLarge(ctx context.Context) (more bool, err error) {
-	buf := largeFrames.Get().(*[]byte)
-	if more, *buf, err = c.receive(ctx, *buf); cap(*buf) <= maxPooledFrame {
-		largeFrames.Put(buf)
+// receiveLarge is like [conn.receive], but reads a request of the given size into a pooled buffer.
+func (c *conn) receiveLarge(ctx context.Context, size int) (more bool, err error) {
+	class := (size - 1) / smallFrame
+	if class >= len(largeFrames) {
+		more, _, err = c.receive(ctx, nil)
+		return more, err
 	}
+	buf, ok := largeFrames[class].Get().(*[]byte)
+	if !ok {
+		buf = new(make([]byte, 0, (class+1)*smallFrame))
+	}
+	defer largeFrames[class].Put(buf)
+	more, _, err = c.receive(ctx, *buf)
 	return more, err
 }
 
