@@ -10,8 +10,12 @@ import (
 
 // heartbeatSpacing limits the heartbeats of a large cluster: among n workers, a worker without tasks
 // sends one heartbeat per n times this duration. The session keeps that interval between its default and
-// a quarter of its timeout. A worker with tasks always uses the default.
+// a quarter of its timeout. A worker with tasks uses the default.
 const heartbeatSpacing = 5 * time.Millisecond
+
+// heartbeatRampDelay is how long a worker must have tasks before it returns to the default interval. That
+// usually causes an immediate heartbeat, which costs as much as a batch of very short tasks.
+const heartbeatRampDelay = 100 * time.Millisecond
 
 // watchClusterSize reads the number of workers at growing intervals, until ctx is done. It sets no
 // watch, which would wake every worker whenever a worker joins.
@@ -30,11 +34,23 @@ func (i *instance) watchClusterSize(ctx context.Context) {
 	}
 }
 
-// paceHeartbeats sets the session's heartbeat interval. It runs on the event loop.
-func (i *instance) paceHeartbeats() {
-	if len(i.slots.assignments) > 0 || i.slots.busy > 0 {
-		i.s.SetProbeInterval(0)
-		return
+// paceHeartbeats sets the session's heartbeat interval. It returns the time at which it must be called
+// again, or zero. It runs on the event loop.
+func (i *instance) paceHeartbeats(now time.Time) time.Time {
+	if len(i.slots.assignments) == 0 && i.slots.busy == 0 {
+		i.busySince = time.Time{}
+		i.s.SetProbeInterval(time.Duration(i.clusterSize) * heartbeatSpacing)
+		return time.Time{}
 	}
-	i.s.SetProbeInterval(time.Duration(i.clusterSize) * heartbeatSpacing)
+	if i.busySince.IsZero() {
+		i.busySince = now
+	}
+	if at := i.busySince.Add(heartbeatRampDelay); now.Before(at) && i.clusterSize > smallCluster {
+		return at
+	}
+	i.s.SetProbeInterval(0)
+	return time.Time{}
 }
+
+// smallCluster is the number of workers up to which idle workers use the default interval of a second.
+const smallCluster = int(time.Second / heartbeatSpacing)

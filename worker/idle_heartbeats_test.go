@@ -30,6 +30,11 @@ func TestOnlyIdleWorkersOfALargeClusterSlowTheirHeartbeats(t *testing.T) {
 		b.create(task.PathPrefix, `{"handler":"wait"}`)
 		b.create(task.AssignmentPath(inst, taskNumber(0)), "")
 		<-b.wait.began
+		b.requests.Counts()
+		time.Sleep(time.Second + heartbeatRampDelay)
+		if b.requests.Counts()[wire.OpSync] == 0 {
+			b.t.Error("no heartbeat in the first second of a task")
+		}
 		check("busy among 600 workers", 60)
 	})
 }

@@ -80,8 +80,9 @@ type instance struct {
 	updater     stateUpdater
 	updates     chan error // result of updateRegistration's write; buffered for one result
 
-	clusterSize  int      // the number of registered workers
-	clusterSizes chan int // from watchClusterSize to the loop
+	clusterSize  int       // the number of registered workers
+	clusterSizes chan int  // from watchClusterSize to the loop
+	busySince    time.Time // since when the instance has had tasks; zero if it has none
 
 	batchStarted time.Time // when several attempts last started together
 
@@ -298,7 +299,6 @@ func (i *instance) advance(live context.Context, timer *time.Timer) {
 			i.batchStarted = now
 		}
 	}
-	i.paceHeartbeats()
 	i.w.stats.observeSlots(i.slots)
 	i.w.lifetime.setIdle(i.slots.busy == 0)
 	if i.slots.draining && i.slots.busy == 0 {
@@ -309,6 +309,9 @@ func (i *instance) advance(live context.Context, timer *time.Timer) {
 		if wake.IsZero() || at.Before(wake) {
 			wake = at
 		}
+	}
+	if at := i.paceHeartbeats(now); !at.IsZero() {
+		earlier(at)
 	}
 	if at, ok := i.slots.due(); ok {
 		earlier(at)
