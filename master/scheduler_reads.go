@@ -41,19 +41,22 @@ func (r reader) answerAll(ctx context.Context, questions []board.Question, answe
 			paths[i] = task.Path(q.Unit.ID())
 		}
 	}
+	firsts := r.s.GetEach(ctx, paths)
+	statuses := r.readStatusesOnStandby(ctx, questions, firsts)
 	done := newAnswers()
 	var rest sync.WaitGroup
-	firsts := r.s.GetEach(ctx, paths)
 	for i := range firsts {
 		q, first := &questions[i], &firsts[i]
 		// Fill in the result in place, because it is too large to copy for every task.
 		done = slices.Grow(done, 1)[:len(done)+1]
 		result := &done[len(done)-1]
-		if result.question = *q; r.answerFromFirst(q, first, &result.answer) {
-			continue
+		result.question = *q
+		if status := statuses[i]; status != nil {
+			parseStatus(status, &result.answer)
+		} else if !r.answerFromFirst(q, first, &result.answer) {
+			*result, done = readResult{}, done[:len(done)-1]
+			rest.Go(func() { answers <- []readResult{{*q, r.answer(ctx, *q, *first)}} })
 		}
-		*result, done = readResult{}, done[:len(done)-1]
-		rest.Go(func() { answers <- []readResult{{*q, r.answer(ctx, *q, *first)}} })
 	}
 	if len(done) > 0 {
 		answers <- done
@@ -61,6 +64,29 @@ func (r reader) answerAll(ctx context.Context, questions []board.Question, answe
 		recycle(done)
 	}
 	rest.Wait()
+}
+
+// readStatusesOnStandby reads, in one round trip, the statuses of the tasks whose znodes have children. It returns
+// the statuses that exist, by the index of their question. Most short tasks have finished by the time a standby
+// reads them, and each would otherwise need two more round trips. On a leader, the result is empty.
+func (r reader) readStatusesOnStandby(ctx context.Context, questions []board.Question, firsts []coordinator.Got) map[int]*coordinator.Got {
+	if r.term != nil {
+		return nil
+	}
+	var indexes []int
+	var paths []string
+	for i, q := range questions {
+		if beginsWithSpec(q) && !q.CountRetries && firsts[i].Err == nil && firsts[i].Stat.NumChildren > 0 {
+			indexes, paths = append(indexes, i), append(paths, task.StatusPath(q.Unit.ID()))
+		}
+	}
+	statuses := make(map[int]*coordinator.Got, len(paths))
+	for k, got := range r.s.GetEach(ctx, paths) {
+		if got.Err == nil {
+			statuses[indexes[k]] = &got
+		}
+	}
+	return statuses
 }
 
 // answerPool holds buffers that each have room for readBatch results. A result contains a whole
