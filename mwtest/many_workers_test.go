@@ -213,9 +213,14 @@ const (
 
 // measureLoad records the throughput, and the CPU time per task of each kind of process.
 func (c *scaleCluster) measureLoad(ctx context.Context, t *testing.T) {
-	// Warm up connections, caches and the master's rate estimates. Every cluster gets the same number of tasks,
-	// because the master moves tasks to the history only after 10,000 have finished.
+	// Warm up connections, caches and the master's rate estimates. The master moves a task to the history only
+	// after 10,000 newer tasks have finished and 5 s have passed. A large run continues until that has begun,
+	// because a fast cluster would otherwise finish the measurement without paying for the history.
+	const retained, minAge = 10_000, 5 * time.Second
 	runTasks(ctx, t, c.client, c.spec, *scaleTasks)
+	for begun := time.Now(); *scaleTasks > retained && time.Since(begun) < minAge; {
+		runTasks(ctx, t, c.client, c.spec, *scaleTasks)
+	}
 	before := c.cpuTimes(t)
 	took := runTasks(ctx, t, c.client, c.spec, *scaleTasks)
 	after := c.cpuTimes(t)
