@@ -19,8 +19,10 @@ import (
 var ErrNotSent = errors.New("submit: the request was not sent")
 
 // A Coalescer batches concurrent requests of type Q and returns a response of type A to each caller.
-// If no batch is in flight or lingers, a request is sent immediately, on the caller's goroutine. Otherwise
-// the request joins the next batch. Requests of different sessions never share a batch.
+// If no batch is in flight, a request is sent immediately, on the caller's goroutine, unless it waits for
+// other callers (see MaxLinger). Otherwise the request joins the next batch.
+//
+// Requests of different sessions never share a batch.
 //
 // A Coalescer is safe for concurrent use. Its exported fields must not change after the first use.
 type Coalescer[Q, A any] struct {
@@ -48,8 +50,10 @@ type Coalescer[Q, A any] struct {
 
 	// MaxLinger, if positive, lets a batch wait for the callers of the previous batch to send their next
 	// requests. Otherwise such callers form two groups that take turns. A batch waits no longer than the
-	// previous batch took. Without Callers, a batch waits only for a medium-sized group, and a wait that
-	// times out makes the next batches skip theirs, with exponential backoff.
+	// previous batch took, plus the timer's lateness of up to 1 ms.
+	//
+	// If Callers is nil, a batch waits only for 4 to 128 callers. After a wait that has timed out, the
+	// next batches do not wait, with exponential backoff.
 	MaxLinger time.Duration
 
 	// Callers, if not nil, counts the goroutines that are in Do or are preparing to call it.
@@ -222,7 +226,7 @@ func (c *Coalescer[Q, A]) lingerTimeLocked() time.Duration {
 }
 
 const (
-	// Fewer callers gain too little from a wait. More callers fill their batches without one.
+	// Fewer callers gain too little from a wait. More callers fill their batches without waiting.
 	minLingerCallers = 4
 	maxLingerCallers = 128
 
