@@ -59,10 +59,11 @@ type Handshake struct {
 // One goroutine at a time may call Read, and one may call Write.
 type conn struct {
 	net.Conn
-	maxWait     atomic.Int64              // timeout for a read or a write, in nanoseconds
-	onHandshake func(Handshake, error)    // called when the handshake succeeds or fails
-	broken      atomic.Bool               // a read has failed
-	answeredAt  atomic.Pointer[time.Time] // when the library received its latest reply, not counting pings; nil after a newer request
+	maxWait     atomic.Int64                 // timeout for a read or a write, in nanoseconds
+	onHandshake func(Handshake, error)       // called when the handshake succeeds or fails
+	broken      atomic.Bool                  // a read has failed
+	latestXid   atomic.Int32                 // the library's latest request, not counting pings
+	answered    atomic.Pointer[libraryReply] // the library's latest reply, not counting pings
 
 	// These fields are owned by the reader goroutine.
 	handshake []byte        // the bytes of the handshake received so far
@@ -214,10 +215,12 @@ func (c *conn) Write(b []byte) (int, error) {
 		c.checkOnly = setSeen(b, c.seen.Load(), c.checkOnly)
 		c.sent = time.Now() // The first frame is the connect request. Record its time before its reply can be read.
 	}
-	if len(b) < 8 || int32(binary.BigEndian.Uint32(b[4:])) != wire.XidPing {
-		c.answeredAt.Store(nil) // a server that stalls on this request must still receive pings
-	} else if c.wasJustAnswered() {
-		return len(b), nil
+	if len(b) >= 8 {
+		if xid := int32(binary.BigEndian.Uint32(b[4:])); xid != wire.XidPing {
+			c.latestXid.Store(xid)
+		} else if c.wasJustAnswered() {
+			return len(b), nil
+		}
 	}
 	c.out.send(b)
 	return len(b), nil
@@ -225,12 +228,19 @@ func (c *conn) Write(b []byte) (int, error) {
 
 // wasJustAnswered reports whether the library's latest request, such as a session's probe, was answered recently.
 // A ping is then redundant. The library pings every third of the session timeout, even on a busy connection.
+// A server that stalls on a request must still receive pings; the session's lease depends on that.
 //
 // "Recently" is a little more than a quarter of the session timeout, which is the longest interval between probes.
 // The ping that follows a dropped ping is thus still sent before the read deadline.
 func (c *conn) wasJustAnswered() bool {
-	at := c.answeredAt.Load()
-	return at != nil && time.Since(*at) < time.Duration(c.maxWait.Load())*2/5
+	r := c.answered.Load()
+	return r != nil && r.xid == c.latestXid.Load() && time.Since(r.at) < time.Duration(c.maxWait.Load())*2/5
+}
+
+// A libraryReply records the arrival of a reply to one of the library's requests.
+type libraryReply struct {
+	xid int32
+	at  time.Time
 }
 
 // setSeen overwrites the last seen zxid in the connect request b. The client library's own value is

@@ -69,7 +69,7 @@ func (c *conn) nextReply() error {
 	case xid == wire.XidWatch, xid == wire.XidSetWatches, xid >= firstXid:
 	default:
 		if xid != wire.XidPing {
-			c.answeredAt.Store(new(time.Now()))
+			c.answered.Store(&libraryReply{xid, time.Now()})
 		}
 		c.observeZxid(xid, zxid)
 		c.left = 4 + size
