@@ -36,10 +36,11 @@ const (
 type loop struct {
 	// mu is held for each turn, by the loop's goroutine or by a caller of runOrWake. It protects
 	// everything that the loop owns.
-	mu      sync.Mutex
-	timer   *loopTimer // nil while the loop is not running
-	started time.Time
-	timerAt time.Duration // when the timer fires, relative to the start
+	mu        sync.Mutex
+	timer     *loopTimer // nil while the loop is not running
+	started   time.Time
+	timerAt   time.Duration // when the timer fires, relative to the start
+	timerLate lateness      // how late the timer may fire
 
 	useKernelTimer bool // see Config.KernelTimer
 
@@ -178,9 +179,10 @@ func (l *loop) runOrWake() {
 // is one.
 func (l *loop) runTurnLocked() error {
 	now := time.Since(l.started)
-	if next := l.handleEvents(now); next != l.timerAt {
-		l.timerAt = next
-		l.timer.set(now, next, l.allowedLateness())
+	next := l.handleEvents(now)
+	if allowed := l.allowedLateness(); next != l.timerAt || allowed < l.timerLate {
+		l.timerAt, l.timerLate = next, allowed
+		l.timer.set(now, next, allowed)
 	}
 	return l.failed
 }
