@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -11,7 +12,11 @@ import (
 )
 
 func TestOnlyIdleWorkersOfALargeClusterSlowTheirHeartbeats(t *testing.T) {
-	inBubble(t, Config{Slots: 1, Coordinator: coordinator.Config{SessionTimeout: 40 * time.Second}}, func(b bubble) {
+	brief := func(context.Context, Task) ([]byte, error) {
+		time.Sleep(heartbeatRampDelay / 2)
+		return nil, nil
+	}
+	inBubble(t, Config{Slots: 1, Handlers: map[string]Handler{"brief": brief}, Coordinator: coordinator.Config{SessionTimeout: 40 * time.Second}}, func(b bubble) {
 		check := func(state string, want int) {
 			t.Helper()
 			b.requests.Counts()
@@ -27,14 +32,19 @@ func TestOnlyIdleWorkersOfALargeClusterSlowTheirHeartbeats(t *testing.T) {
 		}
 		time.Sleep(8 * time.Minute)
 		check("idle among 600 workers", 20)
-		b.create(task.PathPrefix, `{"handler":"wait"}`)
-		b.create(task.AssignmentPath(inst, taskNumber(0)), "")
-		<-b.wait.began
 		b.requests.Counts()
-		time.Sleep(time.Second + heartbeatRampDelay)
-		if b.requests.Counts()[wire.OpSync] == 0 {
-			b.t.Error("no heartbeat in the first second of a task")
+		const briefTasks = 60
+		for n := range briefTasks {
+			b.create(task.PathPrefix, `{"handler":"brief"}`)
+			b.create(task.AssignmentPath(inst, taskNumber(n)), "")
+			time.Sleep(time.Second)
 		}
+		if got := b.requests.Counts()[wire.OpSync]; got > 22 {
+			b.t.Errorf("with a brief task every second: %d heartbeats per minute, want 20", got)
+		}
+		b.create(task.PathPrefix, `{"handler":"wait"}`)
+		b.create(task.AssignmentPath(inst, taskNumber(briefTasks)), "")
+		<-b.wait.began
 		check("busy among 600 workers", 60)
 	})
 }
