@@ -73,7 +73,10 @@ func FlagHelp(f cli.Flag) string {
 	if def := doc.GetDefaultText(); def == "required" {
 		usage += " (required)"
 	} else if doc.TakesValue() && def != "" && def != `""` {
-		usage += fmt.Sprintf(" (default: %s)", strings.Trim(def, `"`))
+		if strings.HasPrefix(def, `"`) { // the library quotes a string flag's value, but a default text may end with a quotation
+			def = strings.Trim(def, `"`)
+		}
+		usage += fmt.Sprintf(" (default: %s)", def)
 	}
 	if vars := doc.GetEnvVars(); len(vars) > 0 {
 		usage += " [$" + strings.TrimSuffix(vars[0], emptyMark) + "]"
