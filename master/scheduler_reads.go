@@ -32,7 +32,7 @@ type reader struct {
 // answerAll executes a batch of read requests and sends their results to the answers channel. It
 // makes the first read of all requests in one round trip. For most requests that read is
 // sufficient, and their results are sent together. Each of the other results is sent as soon as it
-// is complete.
+// is complete. A standby may first make a second round trip: see readStatusesOnStandby.
 func (r reader) answerAll(ctx context.Context, questions []board.Question, answers chan<- []readResult) {
 	paths := make([]string, len(questions))
 	for i, q := range questions {

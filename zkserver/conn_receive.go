@@ -66,7 +66,7 @@ func (c *conn) readLoop(ctx context.Context) error {
 
 // largeFrames holds buffers for large requests, such as a multi that submits many tasks. The
 // connections share these buffers, so that an idle connection keeps none. The index is a size class:
-// the buffers' capacity is a multiple of smallFrame, so it barely exceeds the reserved input budget.
+// the buffers' capacity is a multiple of smallFrame, so it exceeds the reservation by less than smallFrame.
 var largeFrames [16]sync.Pool
 
 // receiveLarge is like [conn.receive], but reads a request of the given size into a pooled buffer.
