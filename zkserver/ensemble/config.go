@@ -99,7 +99,7 @@ type Config struct {
 	InlineBytes int
 
 	// KernelTimer lets the Raft loop use a timerfd at rest on Linux, besides the runtime's timer. That
-	// saves about 15 % of an idle ensemble's CPU time ("make bench-queue FLAGS='-queues mw-three -figures rest'").
+	// saves about 12 % of an idle ensemble's CPU time ("make bench-queue FLAGS='-queues mw-three -figures rest'").
 	// It must be false in virtual time.
 	KernelTimer bool
 
