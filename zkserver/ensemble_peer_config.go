@@ -81,13 +81,6 @@ func (e *Ensemble) mayAnswerGuest(address string) bool {
 	return e.TLS.On() || isLoopback(address) || slices.ContainsFunc(e.Members, func(m Member) bool { return !isLoopback(m.Address) })
 }
 
-// usesTCP reports whether the members are known to use the operating system's network. A custom
-// dialer or listener may be a simulation in virtual time.
-func (e *Ensemble) usesTCP() bool {
-	_, isTCP := e.Listener.(*net.TCPListener)
-	return e.Dial == nil && (e.Listener == nil || isTCP)
-}
-
 // isLoopback reports whether an address is certainly on this machine.
 func isLoopback(address string) bool {
 	host, _, err := net.SplitHostPort(address)

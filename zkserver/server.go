@@ -203,7 +203,6 @@ func (s *Server) openState() error {
 		SnapshotBytes:   cfg.SnapshotBytes,
 		SnapshotEntries: cfg.SnapshotEntries,
 		InlineBytes:     inlineBytes,
-		KernelTimer:     cfg.Ensemble.usesTCP(),
 		MaxCommandBytes: int64(cfg.MaxFrame + commandOverhead),
 		FS:              instrumentedFS{FS: cmp.Or(cfg.FS, wal.OS), stats: &s.stats, slow: cfg.SlowSync, log: s.floodLog},
 	})

@@ -98,11 +98,6 @@ type Config struct {
 	// (the group commit delay). Default: 0, which disables both inline applying and the delay.
 	InlineBytes int
 
-	// KernelTimer lets the Raft loop use a timerfd at rest on Linux, besides the runtime's timer. That
-	// saves about 12 % of an idle ensemble's CPU time ("make bench-queue FLAGS='-queues mw-three -figures rest'").
-	// It must be false in virtual time.
-	KernelTimer bool
-
 	// FS is the file system. Default: the operating system's.
 	FS wal.FS
 }

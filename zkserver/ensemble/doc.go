@@ -38,7 +38,6 @@
 //	propose_and_forward.go       forwarding to the leader, and the leader's proposals
 //	raft_loop.go                 the Raft loop
 //	pacing.go                    the loop's timer, under load and at rest
-//	loop_timer.go                the kernel's and the runtime's timers behind it
 //	redundant_messages.go        merges or drops Raft messages that carry nothing new
 //	transport_interface.go       the Transport and Receiver interfaces
 //	peers.go                     peer addresses and outgoing messages
@@ -95,9 +94,9 @@
 //
 // # Timing
 //
-// The leader sends a heartbeat every 30 ms, and every 100 ms at rest. A follower campaigns after 300
-// to 600 ms without a message from the leader, in both states. If the leader's process has exited,
-// the first follower campaigns after 20 ms.
+// The leader sends a heartbeat every 30 ms, and a follower campaigns after 300 to 600 ms without a
+// message from the leader. At rest, these times are 250 ms, and 400 to 600 ms. If the leader's process
+// has exited, the first follower campaigns after 20 ms.
 //
 // # Disks
 //

@@ -25,7 +25,7 @@ func (l *loop) changeMembers() {
 func (l *loop) facts() membership.Facts {
 	f := membership.Facts{
 		Now: l.clock, Busy: l.leaderTransfer.age > 0 || l.inFlight >= maxInFlight || !l.established(),
-		Applicants: &l.applicants, Lists: l.lists, Heard: l.lastContact, Recent: electionTicks,
+		Applicants: &l.applicants, Lists: l.lists, Heard: l.lastContact, Recent: recentTicks,
 		Commit: l.raft.BasicStatus().HardState.GetCommit(), Progress: make(map[uint64]membership.Progress),
 	}
 	l.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
@@ -48,10 +48,10 @@ func (l *loop) act(a membership.Action) (ok bool) {
 }
 
 // recentlyActive reports whether the member with the given Raft ID sent a message within the last
-// election timeout.
+// recentTicks.
 func (l *loop) recentlyActive(id uint64) bool {
 	at, ok := l.lastContact[id]
-	return ok && l.clock-at <= electionTicks
+	return ok && l.clock-at <= recentTicks
 }
 
 // established reports whether this member is the leader and has applied an entry of its own term.

@@ -44,6 +44,7 @@ func (l *loop) receiveRaft(m *pb.Message) {
 		return
 	}
 	l.lastContact[m.GetFrom()] = l.clock
+	l.noteRest(m)
 	switch kind := m.GetType(); {
 	case isEmptyAppResp(m, l.term):
 	case l.removed && kind != pb.MsgVote && kind != pb.MsgPreVote && !l.isMemberAgain(m):

@@ -67,10 +67,9 @@ type Node struct {
 //
 //	bootstrap    joins or founds the ensemble; the Raft goroutines start afterwards
 //	Raft loop    runs the protocol; uses neither the disk nor the machine
-//	timer        with Config.KernelTimer only: runs the Raft loop's timed turns at rest
 //	append       writes the log with group commit
 //	apply        applies committed entries to the machine
-//	writer       standalone only: replaces the four above, and both writes and applies
+//	writer       standalone only: replaces the three above, and both writes and applies
 //	helper       standalone only: applies while the writer writes
 //	snapshots    writes snapshots and truncates the log
 //	lists        detects an edited member list

@@ -186,7 +186,7 @@ func (n *Node) makeLoop(rn *raft.RawNode, term, commit uint64) {
 	n.loop = &loop{
 		id: n.id, raft: rn, roster: n.roster, storage: n.storage, peers: n.peers, log: n.cfg.Log,
 		in: newMailbox(), append: n.append.in, apply: n.apply.in, net: n.net, backlog: n.backlog, reads: n.reads,
-		batchLimit: n.batchLimit(), maxCommand: n.maxCommand, check: n.cfg.Check, useKernelTimer: n.cfg.KernelTimer,
+		batchLimit: n.batchLimit(), maxCommand: n.maxCommand, check: n.cfg.Check,
 		lastContact: make(map[uint64]uint64), term: term, startCommit: commit,
 		onlyVoter: m.OnlyVoter(n.id.RaftID), member: membership.InConf(m.Conf, n.id.RaftID),
 		planner: membership.Planner{ID: n.id, Configured: n.cfg.Members, Log: n.cfg.Log}, version: n.cfg.Version, raiseTo: n.cfg.RaiseTo, list: &n.list,

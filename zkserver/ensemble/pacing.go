@@ -1,6 +1,10 @@
 package ensemble
 
-import "time"
+import (
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
 
 // This file decides when the Raft loop's timer fires. Wake-ups dominate an idle member's CPU time,
 // so the loop does not wake for every tick. It processes the elapsed ticks before each event, and
@@ -10,23 +14,25 @@ import "time"
 //	no leader, or a leadership transfer             every tick
 //	busy: a log write within the last restAfter     every heartbeatTicks
 //	leader at rest                                  every restTicks, for one round of heartbeats
-//	follower at rest                                overdueTicks after the leader's last message
+//	follower of a leader at rest                    overdueTicks after the leader's last message
 //
-// The heartbeats of a healthy leader therefore drive the clock of a follower at rest, whose own
-// timer never fires. The election timeout is the same in every state, so rest does not delay a
-// failover.
+// The heartbeats of a healthy leader therefore drive the clock of a follower at rest.
+//
+// The leader marks the heartbeats after which it may rest. A follower then ignores the first
+// graceTicks of silence, and runs Raft's clock 1.5 times as fast afterwards. Its election timeout of
+// 300 to 600 ms becomes 400 to 600 ms. A leader fails on average half an interval after its last
+// heartbeat, so a failover at rest takes no longer than a failover under load.
 const (
-	// restTicks is the heartbeat interval at rest. Three heartbeats fit in the shortest election
-	// timeout, which is also the interval of the leader's quorum check.
-	restTicks = electionTicks / 3
-
-	restAfter = electionTicks
+	restTicks  = 25 // heartbeat interval at rest; below electionTicks, the interval of the leader's quorum check
+	restAfter  = electionTicks
+	graceTicks = 20
 
 	// overdueTicks is the silence of the leader after which a follower wakes for every tick. It is
-	// below electionTicks, so a follower that was paused reads its messages before it campaigns.
-	// It is above two heartbeat intervals, because the runtime's timer still wakes the process at
-	// its original time after it was postponed.
-	overdueTicks = 2*restTicks + heartbeatTicks
+	// below the election timeout, so a follower that was paused reads its messages before it campaigns.
+	overdueTicks = restTicks + 2*heartbeatTicks
+
+	// recentTicks is how long the leader considers a member active after its last message.
+	recentTicks = restTicks + graceTicks
 )
 
 // A pacer maps the time to the loop's ticks. Times are relative to the start of the loop.
@@ -35,6 +41,8 @@ type pacer struct {
 	skipped   uint64        // ticks that were not made up
 	due       uint64        // tick for which the timer is set
 	busyUntil uint64        // last tick before the member is at rest
+
+	restingLeader uint64 // Raft ID of the sender of the last heartbeat, if that heartbeat was marked; otherwise 0
 }
 
 // advance processes the ticks that have elapsed until now. If the timer is late by a heartbeat
@@ -56,7 +64,7 @@ func (l *loop) nextWakeUp() time.Duration {
 	switch {
 	case l.leader == 0 || l.election.term != 0 || l.leaderTransfer.age > 0:
 		p.due = l.clock + 1
-	case !l.atRest():
+	case !l.atRest() || !l.leading && !l.leaderRests():
 		p.due = p.next(l.clock, heartbeatTicks)
 	case l.leading:
 		p.due = p.next(l.clock, restTicks)
@@ -72,10 +80,37 @@ func (l *loop) markBusy() { l.pacer.busyUntil = l.pacer.next(l.clock+restAfter, 
 
 func (l *loop) atRest() bool { return l.clock > l.pacer.busyUntil && l.leaderTransfer.age == 0 }
 
+// markRest marks an outgoing heartbeat if the next heartbeat may be a whole rest interval away. The
+// mark is the Index field, which Raft does not use in heartbeats.
+func (l *loop) markRest(m *pb.Message) {
+	if m.GetType() == pb.MsgHeartbeat && l.clock+2*heartbeatTicks > l.pacer.busyUntil {
+		m.Index = new(uint64(restTicks))
+	}
+}
+
+// noteRest records whether an incoming heartbeat from the leader is marked.
+func (l *loop) noteRest(m *pb.Message) {
+	if m.GetType() != pb.MsgHeartbeat || m.GetTerm() < l.term {
+		return
+	}
+	if l.pacer.restingLeader = 0; m.GetIndex() != 0 {
+		l.pacer.restingLeader = m.GetFrom()
+	}
+}
+
+// leaderRests reports whether this member follows a leader that is at rest.
+func (l *loop) leaderRests() bool { return l.leader != 0 && l.leader == l.pacer.restingLeader }
+
 // tickRaft passes a tick to Raft. A leader at rest passes restTicks at a time, and the outbox
 // merges the resulting heartbeats.
 func (l *loop) tickRaft() {
 	switch {
+	case l.leaderRests():
+		if silence := l.clock - l.lastContact[l.leader]; silence > graceTicks {
+			for range 1 + silence%2 {
+				l.raft.Tick()
+			}
+		}
 	case !l.leading || !l.atRest():
 		l.raft.Tick()
 	case l.pacer.next(l.clock-1, restTicks) == l.clock:

@@ -24,9 +24,9 @@ func TestMembersAtRestRarelyWake(t *testing.T) {
 		}
 		s.pass(10 * time.Second)
 		for _, m := range s.members {
-			timers, turns := 0, 101 // one turn per heartbeat
+			timers, turns := 0, 41 // one turn per heartbeat
 			if m == leader {
-				timers, turns = 101, 303 // one turn per heartbeat and per response
+				timers, turns = 41, 123 // one turn per heartbeat and per response
 			}
 			if m.timerFired > timers || m.loopTurns > turns {
 				t.Errorf("member %d: %d timers and %d turns in 10 s, want at most %d and %d", m.number, m.timerFired, m.loopTurns, timers, turns)
@@ -39,21 +39,21 @@ func TestMembersAtRestRarelyWake(t *testing.T) {
 }
 
 // Each fault is repeated at different phases of the heartbeat interval. The limit applies to the
-// mean, because election timeouts are random.
+// mean, because election timeouts are random. Under load, the expected mean for a silent leader is 385 ms.
 func TestFailoverAtRest(t *testing.T) {
-	const rounds = 20
+	const rounds = 120
 	for name, tt := range map[string]struct {
 		fault func(s *sim, leader *simMember)
 		limit time.Duration
 	}{
 		"exit":     {func(_ *sim, m *simMember) { m.crash(false) }, 40 * time.Millisecond},
 		"transfer": {func(_ *sim, m *simMember) { m.startHandOver() }, 10 * time.Millisecond},
-		"pause":    {func(s *sim, m *simMember) { m.paused = s.now() + 2*time.Second }, 450 * time.Millisecond},
+		"pause":    {func(s *sim, m *simMember) { m.paused = s.now() + 2*time.Second }, 385 * time.Millisecond},
 		"partition": {func(s *sim, m *simMember) {
 			for _, other := range s.members {
 				s.cut[m.number][other.number], s.cut[other.number][m.number] = true, true
 			}
-		}, 450 * time.Millisecond},
+		}, 385 * time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runIdleScenario(t, func(s *sim) {
@@ -84,7 +84,7 @@ func TestIsolatedLeaderAtRestStepsDown(t *testing.T) {
 				m.paused = time.Hour
 			}
 		}
-		s.within((2*electionTicks+1)*tick, "the leader to step down", func() bool { return !leader.node.loop.leading })
+		s.within((2*electionTicks+restTicks)*tick, "the leader to step down", func() bool { return !leader.node.loop.leading })
 	})
 }
 
@@ -102,5 +102,49 @@ func TestPausedFollowerAtRestDoesNotCampaign(t *testing.T) {
 			t.Error("the follower lost its leader")
 		default:
 		}
+	})
+}
+
+func TestLeaderAtRestSurvivesShortPause(t *testing.T) {
+	runIdleScenario(t, func(s *sim) {
+		for range 20 {
+			s.leader().startHandOver() // Raft draws new election timeouts in each term
+			s.pass(2 * time.Second)
+			var changed []<-chan struct{}
+			for _, m := range s.members {
+				changed = append(changed, m.node.RoleChanged())
+			}
+			for range 20 {
+				s.leader().paused = s.now() + 130*time.Millisecond
+				s.pass(time.Second + s.upTo(restTicks*tick))
+			}
+			for i, c := range changed {
+				select {
+				case <-c:
+					t.Fatalf("the role of member %d has changed", i+1)
+				default:
+				}
+			}
+		}
+	})
+}
+
+// The longer timeout must not outlast the rest, because it would delay a failover under load.
+func TestFollowersNoticeEndOfRest(t *testing.T) {
+	runIdleScenario(t, func(s *sim) {
+		resting := func() (n int) {
+			for _, m := range s.members {
+				if m.node.loop.leaderRests() {
+					n++
+				}
+			}
+			return n
+		}
+		if got := resting(); got != 2 {
+			t.Fatalf("%d members follow a leader at rest, want 2", got)
+		}
+		s.leader().node.loop.markBusy()
+		s.within((restTicks+heartbeatTicks)*tick, "unmarked heartbeats", func() bool { return resting() == 0 })
+		s.within(time.Second, "marked heartbeats", func() bool { return resting() == 2 })
 	})
 }

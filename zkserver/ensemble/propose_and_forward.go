@@ -128,8 +128,9 @@ func (l *loop) resend() {
 }
 
 // handleReconnect handles a new connection to a member. Frames sent on the previous connection may
-// be lost.
+// be lost. A leader leaves rest, because its heartbeats let a restarted member catch up.
 func (l *loop) handleReconnect(number int) {
+	l.markBusy()
 	if to, ok := l.peers.numberOf(l.leader); ok && to == number {
 		l.forwards.Lost()
 	}

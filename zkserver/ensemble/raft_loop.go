@@ -36,13 +36,10 @@ const (
 type loop struct {
 	// mu is held for each turn, by the loop's goroutine or by a caller of runOrWake. It protects
 	// everything that the loop owns.
-	mu        sync.Mutex
-	timer     *loopTimer // nil while the loop is not running
-	started   time.Time
-	timerAt   time.Duration // when the timer fires, relative to the start
-	timerLate lateness      // how late the timer may fire
-
-	useKernelTimer bool // see Config.KernelTimer
+	mu      sync.Mutex
+	timer   *time.Timer // nil while the loop is not running
+	started time.Time
+	timerAt time.Duration // when the timer fires, relative to the start
 
 	id      membership.Identity
 	raft    *raft.RawNode
@@ -129,8 +126,8 @@ type loop struct {
 //
 // After each event, ready dispatches Raft's output.
 func (l *loop) run(ctx context.Context) error {
-	timer := newLoopTimer(l.useKernelTimer, l.runOrWake)
-	defer timer.close()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
 	l.setTimer(timer)
 	defer l.setTimer(nil)
 	for {
@@ -143,7 +140,7 @@ func (l *loop) run(ctx context.Context) error {
 		case <-l.reads.wake:
 		case <-l.unlogged.wake:
 		case <-l.leaderTransfer.wake:
-		case <-timer.runtime.C:
+		case <-timer.C:
 		}
 		l.mu.Lock()
 		err := l.runTurnLocked()
@@ -155,7 +152,7 @@ func (l *loop) run(ctx context.Context) error {
 }
 
 // setTimer starts the loop's clock. A nil timer stops the loop.
-func (l *loop) setTimer(t *loopTimer) {
+func (l *loop) setTimer(t *time.Timer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.timer, l.started = t, alignedStart(time.Now())
@@ -179,10 +176,9 @@ func (l *loop) runOrWake() {
 // is one.
 func (l *loop) runTurnLocked() error {
 	now := time.Since(l.started)
-	next := l.handleEvents(now)
-	if allowed := l.allowedLateness(); next != l.timerAt || allowed < l.timerLate {
-		l.timerAt, l.timerLate = next, allowed
-		l.timer.set(now, next, allowed)
+	if next := l.handleEvents(now); next != l.timerAt {
+		l.timerAt = next
+		l.timer.Reset(next - now)
 	}
 	return l.failed
 }
@@ -306,6 +302,7 @@ func (l *loop) ready() {
 				l.transfers.Add(m)
 			case l.leading && l.stall.mustBeSilent(), m.GetType() == pb.MsgPreVote && !l.mayLead():
 			default:
+				l.markRest(m)
 				l.outbox.add(m)
 			}
 		}

@@ -26,7 +26,7 @@ type Status struct {
 type MemberStatus struct {
 	Number int
 	Match  uint64 // highest index known to be durable on the member
-	Active bool   // the member sent a message within the last election timeout
+	Active bool   // the member sent a message within the last 450 ms
 	Votes  bool
 }
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// active reports whether a server sent a message within the last election timeout.
+// active reports whether a server sent a message within the last f.Recent ticks.
 func (f Facts) active(raftID uint64) bool {
 	at, ok := f.Heard[raftID]
 	return ok && f.Now-at <= f.Recent
