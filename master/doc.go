@@ -79,8 +79,8 @@
 //
 // Queues share free slots in proportion to their weights. Within a queue, the oldest task goes
 // first, and each priority level makes a task count as one day older. The task goes to the worker
-// with the most free slots, but very short handler tasks fill the free slots of one worker after
-// another. If no slot is free, a fast worker prefetches as many tasks as it is expected to complete
+// with the most free slots, but very short handler tasks go to one worker after another, in
+// batches. If no slot is free, a fast worker prefetches as many tasks as it is expected to complete
 // within 100 ms, and that number doubles whenever the worker runs out of work.
 //
 // A control request is a task that the master executes itself. It is handled immediately, however many

@@ -77,7 +77,7 @@ func (p *planner) assignWaiting() {
 	b.ready.unblock()
 	oldestUnread, anyUnread := b.reads.oldestUnread()
 	ss := b.queues.startRound(b.ready.candidates(b.ready.activeClasses(), regularQueue))
-	var previous *capacity // the worker that got the previous unit
+	var batch taskBatch
 	for p.budget > 0 && p.anyAvailable() {
 		s := ss.next()
 		if s == nil {
@@ -104,14 +104,14 @@ func (p *planner) assignWaiting() {
 			}
 			continue
 		}
-		to := previous
+		to, isBatched := batch.to, false
 		if c.isArray && b.arrays.get(u).perWorker > 0 {
 			to = p.chooseWorker(c.class, false, func(worker string) bool { return b.isAtWorkerLimit(u, worker) })
 			if to != nil && b.isAtWorkerLimit(u, to.worker) {
 				s.candidates = s.candidates[1:]
 				continue
 			}
-		} else if to == nil || avoid != nil || !to.continuesBatch(c.class, b.clock.now) {
+		} else if isBatched = avoid == nil && batch.continues(c.class, !s.needsFreeSlot, b.clock.now); !isBatched {
 			to = p.chooseWorker(c.class, avoid != nil, avoid)
 		}
 		if to != nil && s.needsFreeSlot && to.free == 0 {
@@ -135,8 +135,10 @@ func (p *planner) assignWaiting() {
 			}
 			return
 		}
+		if !isBatched {
+			batch = beginBatch(to, c.class, !s.needsFreeSlot, b.clock.now)
+		}
 		p.assign(u, r, to)
-		previous = to
 		s.candidates, s.usage = b.ready.advance(s.candidates), s.queue.usage(b.clock.elapsed())
 	}
 }

@@ -1,6 +1,7 @@
 package board
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/mwqueue/mw/task"
@@ -8,13 +9,18 @@ import (
 
 // Very short tasks are assigned in batches: they fill the free slots of one worker before the next
 // worker gets any. Delivering and reporting a batch costs about as much as a single task, and that
-// cost far exceeds the work of such a task. A batch never exceeds a worker's free slots, so no task
-// waits for another. See TestManyWorkers in package mwtest.
+// cost far exceeds the work of such a task. An idle worker gets several tasks per slot if it can finish
+// them within maxShortDuration. See TestManyWorkers in package mwtest.
 //
 // Only handler tasks are batched, because one class holds commands of all kinds.
 const (
 	maxShortDuration = 5 * time.Millisecond // the longest run of a very short task
 	minShortRate     = 200                  // completions per second below which batches save too little
+	maxBatchDepth    = 8                    // tasks per slot in one batch
+
+	// batchMemory is how long a class stays batched after its rate has dropped. Without it, each burst
+	// would begin with one task for every worker, which is the most expensive way to deliver them.
+	batchMemory = 10 * time.Second
 
 	// durationSampling is the number of a class's completions per duration that is read.
 	durationSampling = 64
@@ -23,8 +29,10 @@ const (
 // A durationSample tracks whether the units of a class are very short.
 type durationSample struct {
 	completed rate
-	unsampled int  // reads of finished units since the last sample
-	isShort   bool // the result of the last sample
+	fastAt    time.Time     // when the rate was last at least minShortRate
+	unsampled int           // reads of finished units since the last sample
+	isShort   bool          // the result of the last sample
+	average   time.Duration // moving average of the very short samples
 }
 
 // mayBatch reports whether the class is batched if its units are very short. Tasks with resource
@@ -33,10 +41,9 @@ func (c *class) mayBatch() bool {
 	return c.demand.Handler != "" && len(c.demand.Needs) == 0 && !c.isArray
 }
 
-// isBatched reports whether very short units of the class are finishing at a high rate. The rate
-// decays, so a class whose units become longer is spread again within a second.
+// isBatched reports whether very short units of the class have recently finished at a high rate.
 func (c *class) isBatched(now time.Time) bool {
-	return c.durations.isShort && c.mayBatch() && c.durations.completed.at(now) >= minShortRate
+	return c.durations.isShort && c.mayBatch() && now.Sub(c.durations.fastAt) < batchMemory
 }
 
 // sampleDuration returns the number of the attempt whose duration is read together with the status of
@@ -59,14 +66,59 @@ func (b *Board) durationRead(r *record, a *task.Attempt) {
 	if !c.mayBatch() {
 		return
 	}
-	c.durations.completed.add(b.clock.now)
+	if c.durations.completed.add(b.clock.now); c.durations.completed.value >= minShortRate {
+		c.durations.fastAt = b.clock.now
+	}
 	if a != nil {
-		// Failing tasks are spread, because a broken worker fails its tasks quickly.
-		c.durations.isShort = a.Outcome == task.OutcomeDone && !a.Started.IsZero() && a.Ended.Sub(a.Started) <= maxShortDuration
+		c.durations.add(a)
 	}
 }
 
-// continuesBatch reports whether a unit of the class goes to the worker that got the previous unit.
-func (c *capacity) continuesBatch(of *class, now time.Time) bool {
-	return c.free > 0 && of.isBatched(now) && c.hasRoom(of) && c.canRun(of) && !c.isTrial(of)
+func (d *durationSample) add(a *task.Attempt) {
+	took := max(0, a.Ended.Sub(a.Started))
+	// Failing tasks are spread, because a broken worker fails its tasks quickly.
+	if d.isShort = a.Outcome == task.OutcomeDone && !a.Started.IsZero() && took <= maxShortDuration; d.isShort {
+		d.average = (cmp.Or(d.average, took) + took) / 2
+	}
+}
+
+// batchDepth returns the number of units per slot that a worker finishes within maxShortDuration. It returns 1
+// while the rate is low, so no unit waits for a slot from about a second after the units have become long.
+func (d *durationSample) batchDepth(now time.Time) int {
+	if d.completed.at(now) < minShortRate {
+		return 1
+	}
+	return int(min(maxShortDuration/max(d.average, 1), maxBatchDepth))
+}
+
+// A taskBatch is a sequence of assignments to one worker within a round. The zero value has ended.
+type taskBatch struct {
+	to     *capacity
+	first  *class
+	queued int // how many more units of the first class may exceed the worker's slots
+}
+
+// beginBatch starts a batch on the worker that was chosen for a unit of the class. Only an idle worker
+// gets more units than slots, so batches cannot keep a worker from becoming free for larger units.
+func beginBatch(c *capacity, of *class, mayQueue bool, now time.Time) taskBatch {
+	b := taskBatch{to: c, first: of}
+	if mayQueue && c.load == 0 && c.free > 0 && !c.trial && c.reserved == nil && c.owner.mayPrefetch() && of.isBatched(now) {
+		b.queued = c.free * (of.durations.batchDepth(now) - 1)
+		c.prefetch = max(c.prefetch, b.queued)
+	}
+	return b
+}
+
+// continues reports whether the next unit, which is of the given class, goes to the batch's worker.
+func (b *taskBatch) continues(of *class, mayQueue bool, now time.Time) bool {
+	c := b.to
+	if c == nil || !of.isBatched(now) || !c.hasRoom(of) || !c.canRun(of) || c.isTrial(of) {
+		return false
+	}
+	if c.free > 0 {
+		b.queued *= count(of == b.first) // the durations of the other class may be longer
+		return true
+	}
+	b.queued--
+	return mayQueue && of == b.first && b.queued >= 0
 }

@@ -23,11 +23,14 @@ func TestOnlyVeryShortTasksAreBatched(t *testing.T) {
 		last    int           // the number of those tasks
 		want    []int         // their number per worker
 	}{
-		{"very short", handler, time.Millisecond, task.OutcomeDone, 0, workers, batched},
-		{"no task waits while a slot is free", handler, 0, task.OutcomeDone, 0, workers * slots, slices.Repeat([]int{slots}, workers)},
+		{"very short", handler, maxShortDuration, task.OutcomeDone, 0, workers, batched},
+		{"one task per slot", handler, 3 * time.Millisecond, task.OutcomeDone, 0, workers * slots, slices.Repeat([]int{slots}, workers)},
+		{"two tasks per slot", handler, 2 * time.Millisecond, task.OutcomeDone, 0, 4 * slots, []int{2 * slots, 2 * slots}},
+		{"bounded depth", handler, 0, task.OutcomeDone, 0, 2 * maxBatchDepth * slots, []int{maxBatchDepth * slots, maxBatchDepth * slots}},
+		{"next burst", handler, 0, task.OutcomeDone, 2 * time.Second, workers, batched},
 		{"longer", handler, 2 * maxShortDuration, task.OutcomeDone, 0, workers, spread},
 		{"failing", handler, 0, task.OutcomeFailed, 0, workers, spread},
-		{"after a pause", handler, 0, task.OutcomeDone, time.Second, workers, spread},
+		{"after a pause", handler, 0, task.OutcomeDone, batchMemory, workers, spread},
 		{"commands", task.Spec{Shell: "true"}, 0, task.OutcomeDone, 0, workers, spread},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -85,5 +88,35 @@ func TestOnlyVeryShortTasksAreBatched(t *testing.T) {
 				t.Errorf("tasks per worker = %v, want %v", got, tt.want)
 			}
 		})
+	}
+}
+
+// Only an idle worker gets more very short tasks than it has slots, and only if it may prefetch.
+func TestBatchExceedsSlotsOnlyOnIdleWorker(t *testing.T) {
+	const slots = 4
+	now := time.Unix(1_800_000_000, 0)
+	short := func() *class {
+		c := &class{demand: task.Demand{Handler: "h"}}
+		c.durations = durationSample{isShort: true, fastAt: now, completed: rate{value: minShortRate, updated: now}}
+		return c
+	}
+	for name, tt := range map[string]struct {
+		change   func(*capacity)
+		mayQueue bool
+		want     int
+	}{
+		"idle":             {func(*capacity) {}, true, (maxBatchDepth - 1) * slots},
+		"competing owners": {func(*capacity) {}, false, 0},
+		"busy":             {func(c *capacity) { c.load, c.free = 1, slots-1 }, true, 0},
+		"on trial":         {func(c *capacity) { c.trial = true }, true, 0},
+		"reserved":         {func(c *capacity) { c.reserved = short() }, true, 0},
+		"manual":           {func(c *capacity) { c.owner.manual = true }, true, 0},
+		"lending":          {func(c *capacity) { c.owner.reg.Lent = 1 }, true, 0},
+	} {
+		c := &capacity{owner: &worker{}, free: slots}
+		tt.change(c)
+		if b := beginBatch(c, short(), tt.mayQueue, now); b.queued != tt.want || c.prefetch != tt.want {
+			t.Errorf("%s: %d queued units and a prefetch capacity of %d, want %d", name, b.queued, c.prefetch, tt.want)
+		}
 	}
 }

@@ -131,12 +131,15 @@ func (t *workerTable) capacityOf(w *worker) capacity {
 	}
 	// Do not prefetch next to a multi-slot unit. The worker counts that unit as one slot,
 	// and would start prefetched units in its other slots.
-	// A worker with lent slots gets no prefetched units either, because they could overtake children.
-	if c.free = u.FreeSlots(&w.reg); !w.manual && !u.MultiSlot && w.reg.Lent == 0 {
+	if c.free = u.FreeSlots(&w.reg); !u.MultiSlot && w.mayPrefetch() {
 		c.prefetch = c.prefetchAt(t.clock.now)
 	}
 	return c
 }
+
+// mayPrefetch reports whether the worker may be assigned more units than it has slots. A worker with lent
+// slots may not, because the prefetched units could overtake children.
+func (w *worker) mayPrefetch() bool { return !w.manual && w.reg.Lent == 0 }
 
 // prefetchAt returns the prefetch capacity that the worker's completion rate allows.
 func (c *capacity) prefetchAt(now time.Time) int {
