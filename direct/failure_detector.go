@@ -133,6 +133,11 @@ func dial(ctx context.Context, record task.Direct, addr, protocol string) (c net
 	if err != nil {
 		return nil, "", err
 	}
+	if tcp, ok := nc.(*net.TCPConn); ok && protocol == protocolDeath {
+		// Close with a reset, which takes one packet instead of four. A dying master closes its
+		// connections to all workers before its own port, and the standby waits for that port.
+		_ = tcp.SetLinger(0)
+	}
 	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
 	_ = nc.SetDeadline(time.Now().Add(greetingTimeout))
 	c = tls.Client(nc, &tls.Config{
