@@ -272,9 +272,9 @@ func (c *conn) linger() {
 // events.
 
 // addConn assigns a number to a connection and registers it.
-func (r *replica) addConn(c *conn) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (r *replica) addConn(c *conn) { r.connChanges.do(&r.mu, func() { r.addConnLocked(c) }) }
+
+func (r *replica) addConnLocked(c *conn) {
 	for c.number == 0 || r.conns[c.number] != nil {
 		r.lastNumber++
 		c.number = r.lastNumber
@@ -285,9 +285,9 @@ func (r *replica) addConn(c *conn) {
 
 // removeConn unregisters a connection that has stopped reading. Its session stays alive, and the
 // session timeout counts from the last frame received.
-func (r *replica) removeConn(c *conn) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (r *replica) removeConn(c *conn) { r.connChanges.do(&r.mu, func() { r.removeConnLocked(c) }) }
+
+func (r *replica) removeConnLocked(c *conn) {
 	delete(r.conns, c.number)
 	r.watches.RemoveConn(watch.Conn(c.number))
 	r.awaits.RemoveConn(c.number)

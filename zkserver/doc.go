@@ -50,6 +50,7 @@
 //	request_sync.go             syncs and linearizable reads
 //	request_write.go            proposing writes
 //	state_machine.go            the replicated state machine and its snapshots
+//	state_lock.go               few acquisitions of the state's lock on an overloaded server
 //	apply_commands.go           the effect of each command
 //	apply_reply.go              replies to writes, and watch events
 //	apply_reconfig.go           dynamic reconfiguration

@@ -37,8 +37,9 @@ type replica struct {
 	secretReady  chan struct{} // closed when secretSet becomes true
 	quotaLog     zerolog.Logger
 	onExpiry     func(session.ID) // called for sessions that this member expired; may be nil
+	connChanges  lockBatcher      // acquires mu for connections that open or close
 
-	// mu protects the fields below. Apply holds it exclusively for one chunk of commands at a time.
+	// mu protects the fields below. Apply holds it exclusively for a few commands at a time.
 	// Reads hold it shared.
 	mu        sync.RWMutex
 	origin    uint64 // identifies this process's commands in the log; changes when a snapshot from the leader is installed
@@ -105,7 +106,7 @@ func newReplica(maxWatches int, held *atomic.Int64, clock func() time.Duration) 
 	}
 }
 
-// applyChunk is the number of commands applied per acquisition of replica.mu. It is large enough to
+// applyChunk is the usual number of commands applied per acquisition of replica.mu. It is large enough to
 // make locking cheap, and small enough that reads wait well under a millisecond.
 const applyChunk = 64
 
@@ -115,19 +116,29 @@ func (r *replica) Apply(b ensemble.Batch) {
 	r.beginTerm(b.Term)
 	r.applyMembers(&r.batch, r.clock())
 	for cmds := b.Commands; len(cmds) > 0; {
-		run := cmds[:min(len(cmds), applyChunk)]
-		cmds = cmds[len(run):]
-		if len(run) > 1 {
-			r.prefetch(run)
-		}
-		now := r.clock()
-		r.mu.Lock()
-		for i := range run {
-			r.apply(&run[i], b.Time, now)
-		}
-		r.mu.Unlock()
+		cmds = r.applySome(cmds, b.Time)
 		r.flushOutputs()
 	}
+}
+
+// applySome applies the first chunk of commands under the lock, and returns the remaining commands. After a
+// long wait for the lock, it applies all commands: see state_lock.go.
+func (r *replica) applySome(cmds []ensemble.Command, ms int64) (rest []ensemble.Command) {
+	run := cmds[:min(len(cmds), applyChunk)]
+	if len(run) > 1 {
+		r.prefetch(run)
+	}
+	asked := r.clock()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now := r.clock()
+	if now-asked >= longLockWait {
+		run = cmds
+	}
+	for i := range run {
+		r.apply(&run[i], ms, now)
+	}
+	return cmds[len(run):]
 }
 
 // prefetch warms the CPU caches with the znodes that the given commands will write. It needs no

@@ -16,8 +16,9 @@ import (
 )
 
 // maxUnapplied limits how far a standalone server's writer runs ahead of the machine. The writer
-// waits once this many entries are durable but not applied.
-const maxUnapplied = 16
+// waits once this many entries are durable but not applied. The limit is low, so that a slow machine
+// gets a few large batches. Each batch has a fixed cost, which is high on an overloaded server.
+const maxUnapplied = 2
 
 // A standalone replaces Raft and its loop in a standalone server, where an entry is committed as
 // soon as it is durable. It writes the same log as a single Raft voter, with a new term at each

@@ -1,0 +1,53 @@
+package zkserver
+
+import (
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/mwqueue/mw/zkserver/ensemble"
+)
+
+// A gateLock is a lock that the test grants by sending on the channel.
+type gateLock chan struct{}
+
+func (g gateLock) Lock()   { <-g }
+func (g gateLock) Unlock() {}
+
+func TestWaitingFunctionsShareOneLockAcquisition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var b lockBatcher
+		lock := make(gateLock)
+		for range 2 {
+			const callers = 100
+			ran := 0
+			var returned atomic.Int32
+			var wg sync.WaitGroup
+			for range callers {
+				wg.Go(func() {
+					b.do(lock, func() { ran++ })
+					returned.Add(1)
+				})
+			}
+			if synctest.Wait(); ran != 0 || returned.Load() != 0 {
+				t.Fatalf("without the lock, %d functions ran and %d calls returned", ran, returned.Load())
+			}
+			lock <- struct{}{}
+			if wg.Wait(); ran != callers {
+				t.Errorf("%d functions ran, want %d", ran, callers)
+			}
+		}
+	})
+}
+
+func TestApplyKeepsLockAfterLongWait(t *testing.T) {
+	for wait, wantLeft := range map[time.Duration]int{longLockWait - 1: 2 * applyChunk, longLockWait: 0} {
+		var now time.Duration
+		r := newReplica(1, new(atomic.Int64), func() time.Duration { now += wait; return now })
+		if left := r.applySome(make([]ensemble.Command, 3*applyChunk), 0); len(left) != wantLeft {
+			t.Errorf("after a wait of %v, %d commands are left, want %d", wait, len(left), wantLeft)
+		}
+	}
+}
