@@ -90,17 +90,21 @@ type probeSchedule struct {
 	until      time.Time
 	next       time.Time     // when to send the next probe
 	delay      time.Duration // how much of the time until the next probe is due to slowDown
+	roundTrip  time.Duration // how long the last successful probe took
 	sent       time.Time     // when the outstanding probe was sent; zero if there is none
 	abandoned  bool          // shouldReconnect has returned true for the outstanding probe
 }
 
-// probeInterval is the maximum time between probes, so that an unresponsive server is detected
+// probeInterval is the default time between probes, so that an unresponsive server is detected
 // quickly even with a long session timeout. The exception is a timeout of several hours, as in
 // tests that run in virtual time. Such a session sends only probesPerTimeout probes per timeout.
 const (
 	probeInterval    = time.Second
 	probesPerTimeout = 200
 )
+
+// roundTripsPerProbe is the interval between the probes to a slow server, in round trips.
+const roundTripsPerProbe = 8
 
 // silenceLimit returns how long a server may leave a probe unanswered before the client reconnects.
 // With several servers the limit is short, because another server may respond. With a single server
@@ -130,8 +134,11 @@ func (l *probeSchedule) interval() time.Duration {
 	return min(l.timeout/6, max(probeInterval, l.timeout/probesPerTimeout))
 }
 
-// slowDown moves the next probe, so that it follows a successful probe after the given interval.
+// slowDown moves the next probe, so that it follows a successful probe after the given interval. The
+// interval is longer if the server is slow, because the probes of thousands of clients would otherwise
+// keep it overloaded.
 func (l *probeSchedule) slowDown(interval time.Duration) {
+	interval = max(interval, min(roundTripsPerProbe*l.roundTrip, l.timeout/6))
 	delay := max(0, min(interval, l.timeout/4)-l.interval())
 	l.next, l.delay = l.next.Add(delay-l.delay), delay
 }
@@ -139,7 +146,7 @@ func (l *probeSchedule) slowDown(interval time.Duration) {
 // finish records the result of the outstanding probe.
 func (l *probeSchedule) finish(now time.Time, err error) {
 	if err == nil {
-		l.until = l.sent.Add(leaseDuration(l.timeout))
+		l.until, l.roundTrip = l.sent.Add(leaseDuration(l.timeout)), now.Sub(l.sent)
 	} else {
 		l.next = now.Add(min(l.timeout/24, probeInterval/4))
 	}

@@ -79,3 +79,22 @@ func TestProbeScheduleWakeups(t *testing.T) {
 	}
 	t.Fatal("the lease never expired")
 }
+
+func TestSlowServerIsProbedLessOften(t *testing.T) {
+	const timeout = 60 * time.Second
+	for _, tt := range []struct{ roundTrip, requested, want time.Duration }{
+		{100 * time.Millisecond, 0, time.Second},
+		{500 * time.Millisecond, 0, 4 * time.Second},
+		{500 * time.Millisecond, 5 * time.Second, 5 * time.Second},
+		{5 * time.Second, 0, timeout / 6},
+		{5 * time.Second, time.Hour, timeout / 4},
+	} {
+		sent := time.Now()
+		l := probeSchedule{timeout: timeout}
+		l.start(sent)
+		l.finish(sent.Add(tt.roundTrip), nil)
+		if l.slowDown(tt.requested); l.next.Sub(sent) != tt.want {
+			t.Errorf("round trip %v, requested interval %v: the next probe follows after %v, want %v", tt.roundTrip, tt.requested, l.next.Sub(sent), tt.want)
+		}
+	}
+}

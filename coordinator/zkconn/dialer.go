@@ -132,8 +132,8 @@ func (d *Dialer) Dial(network, addr string, _ time.Duration) (net.Conn, error) {
 		d.awaitClose()
 		return nil, err
 	}
-	handshakeTimeout := d.handshakeTimeout()
-	ctx, cancel := context.WithTimeout(d.ctx, min(d.cfg.Timeout/4, maxDialTime, handshakeTimeout))
+	dialTimeout, handshakeTimeout := d.nextTimeouts()
+	ctx, cancel := context.WithTimeout(d.ctx, dialTimeout)
 	defer cancel()
 	nc, err := d.cfg.Dial(ctx, network, addr)
 	return d.dialed(addr, nc, handshakeTimeout, err)
@@ -188,24 +188,35 @@ func (d *Dialer) overloadDelayLocked() time.Duration {
 	return delay
 }
 
-// handshakeTimeout returns how long the next server may take to reply to the handshake.
+// nextTimeouts returns how long the next server may take to accept the connection, and to reply to
+// the handshake.
 //
-// The timeout starts short, so that a hung server leaves time for another attempt. The session's
+// The handshake timeout starts short, so that a hung server leaves time for another attempt. The session's
 // lease is only 0.6 of the session timeout, and part of the lease has already passed. The timeout
 // is short even with a single server, because Apache ZooKeeper never replies on some connections
 // that it accepts during start-up.
 //
 // During an election or under load, all servers are slow. The timeout therefore doubles after each
 // pass over the servers in which an attempt timed out.
-func (d *Dialer) handshakeTimeout() time.Duration {
-	first := max(min(d.cfg.Timeout/8, maxHandshakeTimeout), minHandshakeTimeout)
-	if len(d.cfg.Servers) == 1 {
-		first = oneHandshakeTimeout
-	}
+//
+// A single server's timeout quadruples instead. Giving up cannot reach a faster server: it wastes the
+// attempt and puts the client at the back of the queue. Thousands of clients that do so keep the server
+// overloaded.
+func (d *Dialer) nextTimeouts() (dial, handshake time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	round := max(0, d.failed-1) / len(d.cfg.Servers)
-	return min(first<<min(round, d.timeouts, 10), readTimeout(d.cfg.Timeout))
+	if len(d.cfg.Servers) == 1 {
+		handshake = oneHandshakeTimeout << (2 * min(d.timeouts, 5))
+	} else {
+		round := max(0, d.failed-1) / len(d.cfg.Servers)
+		handshake = max(min(d.cfg.Timeout/8, maxHandshakeTimeout), minHandshakeTimeout) << min(round, d.timeouts, 10)
+	}
+	handshake = min(handshake, readTimeout(d.cfg.Timeout))
+	dial = min(d.cfg.Timeout/4, handshake)
+	if d.hadSession || len(d.cfg.Servers) > 1 { // a long dial notices late that a network has recovered
+		dial = min(dial, maxDialTime)
+	}
+	return dial, handshake
 }
 
 // dialed records the result of a dial and wraps the connection.

@@ -62,3 +62,27 @@ func TestOnlyNewClientsBackOffFromOverloadedServers(t *testing.T) {
 		})
 	}
 }
+
+func TestTimeoutsGrowWhileServersAreSlow(t *testing.T) {
+	type seconds [][2]time.Duration // the dial and handshake timeouts of each attempt
+	for _, tc := range []struct {
+		name       string
+		servers    []string
+		hasSession bool
+		want       seconds
+	}{
+		{"one server", []string{"a:1"}, false, seconds{{2, 2}, {8, 8}, {15, 32}, {15, 40}}},
+		{"one server, with a session", []string{"a:1"}, true, seconds{{2, 2}, {2, 8}, {2, 32}, {2, 40}}},
+		{"two servers", []string{"a:1", "b:1"}, false, seconds{{1, 1}, {1, 1}, {2, 2}, {2, 2}, {2, 4}}},
+	} {
+		d := New(Config{Servers: tc.servers, Timeout: time.Minute})
+		d.hadSession = tc.hasSession
+		for i, want := range tc.want {
+			d.failed++
+			if dial, handshake := d.nextTimeouts(); dial != want[0]*time.Second || handshake != want[1]*time.Second {
+				t.Errorf("%s, attempt %d: the timeouts are %v and %v, want %d s and %d s", tc.name, i+1, dial, handshake, want[0], want[1])
+			}
+			d.failLocked(os.ErrDeadlineExceeded)
+		}
+	}
+}
