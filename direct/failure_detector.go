@@ -42,6 +42,11 @@ const (
 // keepAlive detects a silently dropped connection within 30 seconds.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 10 * time.Second, Interval: 5 * time.Second, Count: 4}
 
+// keyExchanges overrides the default key exchange of a protocol. A master makes one handshake per worker,
+// and the default post-quantum exchange takes 40 % longer. A connection that detects a death carries
+// only a secret that expires with its process, so a recording has no later value.
+var keyExchanges = map[string][]tls.CurveID{protocolDeath: {tls.X25519, tls.CurveP256}}
+
 // ErrReplaced means that the process is alive, but runs a different instance.
 var ErrReplaced = errors.New("direct: the process runs a different instance")
 
@@ -141,7 +146,7 @@ func dial(ctx context.Context, record task.Direct, addr, protocol string) (c net
 	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
 	_ = nc.SetDeadline(time.Now().Add(greetingTimeout))
 	c = tls.Client(nc, &tls.Config{
-		MinVersion: tls.VersionTLS13, NextProtos: []string{protocol},
+		MinVersion: tls.VersionTLS13, NextProtos: []string{protocol}, CurvePreferences: keyExchanges[protocol],
 		InsecureSkipVerify: true, // the key is pinned, so host names and CAs are irrelevant
 		VerifyConnection: func(state tls.ConnectionState) error {
 			if subtle.ConstantTimeCompare([]byte(fingerprintOf(state.PeerCertificates[0])), []byte(record.Key)) != 1 {
