@@ -111,7 +111,7 @@ func (p *planner) assignWaiting() {
 				s.candidates = s.candidates[1:]
 				continue
 			}
-		} else if isBatched = avoid == nil && batch.continues(c.class, !s.needsFreeSlot, b.clock.now); !isBatched {
+		} else if isBatched = avoid == nil && batch.admit(c.class, !s.needsFreeSlot, b.clock.now); !isBatched {
 			to = p.chooseWorker(c.class, avoid != nil, avoid)
 		}
 		if to != nil && s.needsFreeSlot && to.free == 0 {

@@ -2,8 +2,10 @@ package board
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/internal/lease"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -99,26 +101,34 @@ type taskBatch struct {
 }
 
 // beginBatch starts a batch on the worker that was chosen for a unit of the class. Only an idle worker
-// gets more units than slots, so batches cannot keep a worker from becoming free for larger units.
+// gets more units than slots, so batches cannot keep a worker from becoming free for larger units. A remote
+// worker does not, because it would not hand them back if they turned out to be long.
 func beginBatch(c *capacity, of *class, mayQueue bool, now time.Time) taskBatch {
 	b := taskBatch{to: c, first: of}
-	if mayQueue && c.load == 0 && c.free > 0 && !c.trial && c.reserved == nil && c.owner.mayPrefetch() && of.isBatched(now) {
+	isIdle := c.load == 0 && c.free > 0 && !c.trial && c.reserved == nil
+	if mayQueue && isIdle && of.isBatched(now) && c.owner.mayPrefetch() && !slices.Contains(c.reg.Knows, lease.Remote) {
 		b.queued = c.free * (of.durations.batchDepth(now) - 1)
-		c.prefetch = max(c.prefetch, b.queued)
 	}
 	return b
 }
 
-// continues reports whether the next unit, which is of the given class, goes to the batch's worker.
-func (b *taskBatch) continues(of *class, mayQueue bool, now time.Time) bool {
+// admit reports whether the next unit, which is of the given class, goes to the batch's worker. If the unit
+// exceeds the worker's slots, admit grants the prefetch capacity for it.
+func (b *taskBatch) admit(of *class, mayQueue bool, now time.Time) bool {
 	c := b.to
-	if c == nil || !of.isBatched(now) || !c.hasRoom(of) || !c.canRun(of) || c.isTrial(of) {
+	if c == nil || !of.isBatched(now) || !of.mayStart() {
 		return false
 	}
+	if of != b.first {
+		b.queued = 0 // the units of the other class may be longer
+	}
 	if c.free > 0 {
-		b.queued *= count(of == b.first) // the durations of the other class may be longer
-		return true
+		return c.hasRoom(of) && c.canRun(of) && !c.isTrial(of)
+	}
+	if !mayQueue || b.queued == 0 || c.hasSuspect {
+		return false
 	}
 	b.queued--
-	return mayQueue && of == b.first && b.queued >= 0
+	c.prefetch = max(c.prefetch, 1)
+	return true
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mwqueue/mw/internal/lease"
+	"github.com/mwqueue/mw/internal/owners"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -34,61 +36,115 @@ func TestOnlyVeryShortTasksAreBatched(t *testing.T) {
 		{"commands", task.Spec{Shell: "true"}, 0, task.OutcomeDone, 0, workers, spread},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			now := time.Unix(1_800_000_000, 0)
-			b := New(Limits{Retention: time.Hour, Retain: 10_000, MaxLost: 5}, now)
-			var names []string
-			for n := range workers {
-				names = append(names, fmt.Sprint("w", n))
-			}
-			b.AssignListed(names, 1)
-			b.WorkersListed(names, 1)
-			for _, w := range names {
-				b.AssignmentsListed(w, nil, 1)
-				b.WorkerRegistered(w, task.Registration{Slots: slots, Handlers: []string{"h"}}.Encode())
-			}
-			b.TasksListed(nil, 1)
-			b.Lead(now, nil)
-
-			// run runs n tasks, and returns how many each worker got.
-			next, zxid := task.Seq(0), int64(1)
-			run := func(n int) map[string]int {
-				now = now.Add(5 * time.Millisecond)
-				b.Tick(now)
-				for range n {
-					b.TasksAdded([]string{string(next.TaskID())})
-					next++
-				}
-				for _, q := range b.Questions() {
-					b.Answered(q, Answer{Spec: tt.spec})
-				}
-				got := make(map[string]int)
-				zxid++
-				for _, m := range b.Moves(1000) {
-					m.Zxid = zxid
-					b.MoveEnded(m, Done)
-					got[m.To]++
-				}
-				for _, w := range names {
-					b.AssignmentsListed(w, nil, zxid)
-				}
-				for _, q := range b.Questions() {
-					a := Answer{Ended: true, Status: task.StatusDone, Since: now}
-					if q.Attempt > 0 {
-						a.Attempt = &task.Attempt{Outcome: tt.outcome, Started: now, Ended: now.Add(tt.took)}
-					}
-					b.Answered(q, a)
-				}
-				return got
-			}
-			for range 50 {
-				run(workers)
-			}
-			now = now.Add(tt.pause)
-			if got := run(tt.last); !slices.Equal(slices.Collect(maps.Values(got)), tt.want) {
+			r := newBatchRig(workers, slots, tt.spec, tt.took, tt.outcome)
+			r.now = r.now.Add(tt.pause)
+			if got := r.run(slices.Repeat([]task.Spec{tt.spec}, tt.last)); !slices.Equal(got, tt.want) {
 				t.Errorf("tasks per worker = %v, want %v", got, tt.want)
 			}
 		})
 	}
+}
+
+func TestBatchesObeyLimits(t *testing.T) {
+	const limit, zxid = 3, 1000
+	spec := task.Spec{Handler: "h", Queue: "q", Owner: "ann"}
+	limited := spec
+	limited.Needs = task.Amounts{"db": 1}
+	for name, tt := range map[string]struct {
+		spec task.Spec
+		set  func(*Board)
+		want []int
+	}{
+		"concurrency limit": {limited, func(b *Board) { b.LimitSet("db", task.Limit{Most: limit}, zxid) }, []int{1, 1, 1}}, // never batched
+		"queue limit":       {spec, func(b *Board) { b.QueueSet("q", task.Queue{Most: limit}, zxid) }, []int{limit}},
+		"owner limit":       {spec, func(b *Board) { b.OwnerSet("ann", owners.Limits{MaxRunning: new(limit)}, zxid) }, []int{limit}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newBatchRig(8, 4, tt.spec, 0, task.OutcomeDone)
+			tt.set(r.b)
+			if got := r.run(slices.Repeat([]task.Spec{tt.spec}, 100)); !slices.Equal(got, tt.want) {
+				t.Errorf("tasks per worker = %v, want %v", got, tt.want)
+			}
+		})
+	}
+}
+
+func TestLongTasksDoNotExceedSlotsAfterBatch(t *testing.T) {
+	const workers, slots = 8, 4
+	short := task.Spec{Handler: "h"}
+	r := newBatchRig(workers, slots, short, 0, task.OutcomeDone)
+	for _, w := range r.names {
+		r.b.workers.byName[w].rate = rate{} // no prefetch capacity from earlier completions
+	}
+	got := r.run(append([]task.Spec{short}, slices.Repeat([]task.Spec{{Shell: "sleep 3600"}}, 100)...))
+	if want := slices.Repeat([]int{slots}, workers); !slices.Equal(got, want) {
+		t.Errorf("tasks per worker = %v, want %v", got, want)
+	}
+}
+
+// A batchRig is a scheduler whose workers finish every task before the next round.
+type batchRig struct {
+	b       *Board
+	names   []string
+	now     time.Time
+	specs   []task.Spec // by task number
+	zxid    int64
+	took    time.Duration
+	outcome task.Outcome
+}
+
+// newBatchRig returns a rig that has run tasks of the given kind at a high rate. It has a concurrency limit "db".
+func newBatchRig(workers, slots int, spec task.Spec, took time.Duration, outcome task.Outcome) *batchRig {
+	r := &batchRig{now: time.Unix(1_800_000_000, 0), zxid: 1, took: took, outcome: outcome}
+	r.b = New(Limits{Retention: time.Hour, Retain: 10_000, MaxLost: 5}, r.now)
+	for n := range workers {
+		r.names = append(r.names, fmt.Sprint("w", n))
+	}
+	r.b.AssignListed(r.names, 1)
+	r.b.WorkersListed(r.names, 1)
+	for _, w := range r.names {
+		r.b.AssignmentsListed(w, nil, 1)
+		r.b.WorkerRegistered(w, task.Registration{Slots: slots, Handlers: []string{"h"}, Queues: []string{"q", task.DefaultQueue}, Knows: task.Words(), Marks: true, Cancels: true}.Encode())
+	}
+	r.b.TasksListed(nil, 1)
+	r.b.LimitSet("db", task.Limit{Most: 1000}, 1)
+	r.b.Lead(r.now, nil)
+	for range 50 {
+		r.run(slices.Repeat([]task.Spec{spec}, workers))
+	}
+	return r
+}
+
+// run submits tasks and runs one round. It returns the number of tasks of each worker that got any.
+func (r *batchRig) run(specs []task.Spec) []int {
+	b := r.b
+	r.now = r.now.Add(5 * time.Millisecond)
+	b.Tick(r.now)
+	for _, spec := range specs {
+		b.TasksAdded([]string{string(task.Seq(len(r.specs)).TaskID())})
+		r.specs = append(r.specs, spec)
+	}
+	for _, q := range b.Questions() {
+		b.Answered(q, Answer{Spec: r.specs[q.Unit.Task]})
+	}
+	got := make(map[string]int)
+	r.zxid++
+	for _, m := range b.Moves(1000) {
+		m.Zxid = r.zxid
+		b.MoveEnded(m, Done)
+		got[m.To]++
+	}
+	for _, w := range r.names {
+		b.AssignmentsListed(w, nil, r.zxid)
+	}
+	for _, q := range b.Questions() {
+		a := Answer{Ended: true, Status: task.StatusDone, Since: r.now}
+		if q.Attempt > 0 {
+			a.Attempt = &task.Attempt{Outcome: r.outcome, Started: r.now, Ended: r.now.Add(r.took)}
+		}
+		b.Answered(q, a)
+	}
+	return slices.Collect(maps.Values(got))
 }
 
 // Only an idle worker gets more very short tasks than it has slots, and only if it may prefetch.
@@ -111,12 +167,13 @@ func TestBatchExceedsSlotsOnlyOnIdleWorker(t *testing.T) {
 		"on trial":         {func(c *capacity) { c.trial = true }, true, 0},
 		"reserved":         {func(c *capacity) { c.reserved = short() }, true, 0},
 		"manual":           {func(c *capacity) { c.owner.manual = true }, true, 0},
+		"remote":           {func(c *capacity) { c.reg.Knows = []string{lease.Remote} }, true, 0},
 		"lending":          {func(c *capacity) { c.owner.reg.Lent = 1 }, true, 0},
 	} {
-		c := &capacity{owner: &worker{}, free: slots}
+		c := &capacity{owner: &worker{}, reg: &task.Registration{}, free: slots}
 		tt.change(c)
-		if b := beginBatch(c, short(), tt.mayQueue, now); b.queued != tt.want || c.prefetch != tt.want {
-			t.Errorf("%s: %d queued units and a prefetch capacity of %d, want %d", name, b.queued, c.prefetch, tt.want)
+		if b := beginBatch(c, short(), tt.mayQueue, now); b.queued != tt.want {
+			t.Errorf("%s: %d queued units, want %d", name, b.queued, tt.want)
 		}
 	}
 }
