@@ -88,11 +88,11 @@ type probeSchedule struct {
 	timeout    time.Duration // the session timeout
 	maxSilence time.Duration // how long a server may leave a probe unanswered
 	until      time.Time
-	next       time.Time     // when to send the next probe
-	delay      time.Duration // how much of the time until the next probe is due to slowDown
-	roundTrip  time.Duration // how long the last successful probe took
-	sent       time.Time     // when the outstanding probe was sent; zero if there is none
-	abandoned  bool          // shouldReconnect has returned true for the outstanding probe
+	next       time.Time        // when to send the next probe
+	delay      time.Duration    // how much of the time until the next probe is due to slowDown
+	roundTrips [2]time.Duration // how long the last two successful probes took
+	sent       time.Time        // when the outstanding probe was sent; zero if there is none
+	abandoned  bool             // shouldReconnect has returned true for the outstanding probe
 }
 
 // probeInterval is the default time between probes, so that an unresponsive server is detected
@@ -136,9 +136,9 @@ func (l *probeSchedule) interval() time.Duration {
 
 // slowDown moves the next probe, so that it follows a successful probe after the given interval. The
 // interval is longer if the server is slow, because the probes of thousands of clients would otherwise
-// keep it overloaded.
+// keep it overloaded. One slow reply has no effect, because it often precedes an outage.
 func (l *probeSchedule) slowDown(interval time.Duration) {
-	interval = max(interval, min(roundTripsPerProbe*l.roundTrip, l.timeout/6))
+	interval = max(interval, min(roundTripsPerProbe*min(l.roundTrips[0], l.roundTrips[1]), l.timeout/6))
 	delay := max(0, min(interval, l.timeout/4)-l.interval())
 	l.next, l.delay = l.next.Add(delay-l.delay), delay
 }
@@ -146,7 +146,8 @@ func (l *probeSchedule) slowDown(interval time.Duration) {
 // finish records the result of the outstanding probe.
 func (l *probeSchedule) finish(now time.Time, err error) {
 	if err == nil {
-		l.until, l.roundTrip = l.sent.Add(leaseDuration(l.timeout)), now.Sub(l.sent)
+		l.until = l.sent.Add(leaseDuration(l.timeout))
+		l.roundTrips = [2]time.Duration{l.roundTrips[1], now.Sub(l.sent)}
 	} else {
 		l.next = now.Add(min(l.timeout/24, probeInterval/4))
 	}

@@ -91,6 +91,11 @@ func TestSlowServerIsProbedLessOften(t *testing.T) {
 	} {
 		sent := time.Now()
 		l := probeSchedule{timeout: timeout}
+		l.start(sent.Add(-timeout / 4))
+		l.finish(l.sent.Add(tt.roundTrip), nil)
+		if l.slowDown(0); l.delay != 0 {
+			t.Errorf("one round trip of %v delays the next probe by %v", tt.roundTrip, l.delay)
+		}
 		l.start(sent)
 		l.finish(sent.Add(tt.roundTrip), nil)
 		if l.slowDown(tt.requested); l.next.Sub(sent) != tt.want {

@@ -199,21 +199,23 @@ func (d *Dialer) overloadDelayLocked() time.Duration {
 // During an election or under load, all servers are slow. The timeout therefore doubles after each
 // pass over the servers in which an attempt timed out.
 //
-// A single server's timeout quadruples instead. Giving up cannot reach a faster server: it wastes the
-// attempt and puts the client at the back of the queue. Thousands of clients that do so keep the server
-// overloaded.
+// For a new client of a single server, the timeout quadruples, and also applies to the dial. Giving up
+// cannot reach a faster server: it wastes the attempt and puts the client at the back of the queue. Thousands
+// of clients that do so keep the server overloaded. A client with a session needs more attempts within its lease.
 func (d *Dialer) nextTimeouts() (dial, handshake time.Duration) {
+	first := max(min(d.cfg.Timeout/8, maxHandshakeTimeout), minHandshakeTimeout)
+	if len(d.cfg.Servers) == 1 {
+		first = oneHandshakeTimeout
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if len(d.cfg.Servers) == 1 {
-		handshake = oneHandshakeTimeout << (2 * min(d.timeouts, 5))
-	} else {
-		round := max(0, d.failed-1) / len(d.cfg.Servers)
-		handshake = max(min(d.cfg.Timeout/8, maxHandshakeTimeout), minHandshakeTimeout) << min(round, d.timeouts, 10)
+	round := max(0, d.failed-1) / len(d.cfg.Servers)
+	doublings, isPatient := min(round, d.timeouts, 10), len(d.cfg.Servers) == 1 && !d.hadSession
+	if isPatient {
+		doublings *= 2
 	}
-	handshake = min(handshake, readTimeout(d.cfg.Timeout))
-	dial = min(d.cfg.Timeout/4, handshake)
-	if d.hadSession || len(d.cfg.Servers) > 1 { // a long dial notices late that a network has recovered
+	handshake = min(first<<doublings, readTimeout(d.cfg.Timeout))
+	if dial = min(d.cfg.Timeout/4, handshake); !isPatient {
 		dial = min(dial, maxDialTime)
 	}
 	return dial, handshake

@@ -72,7 +72,7 @@ func TestTimeoutsGrowWhileServersAreSlow(t *testing.T) {
 		want       seconds
 	}{
 		{"one server", []string{"a:1"}, false, seconds{{2, 2}, {8, 8}, {15, 32}, {15, 40}}},
-		{"one server, with a session", []string{"a:1"}, true, seconds{{2, 2}, {2, 8}, {2, 32}, {2, 40}}},
+		{"one server, with a session", []string{"a:1"}, true, seconds{{2, 2}, {2, 4}, {2, 8}, {2, 16}}},
 		{"two servers", []string{"a:1", "b:1"}, false, seconds{{1, 1}, {1, 1}, {2, 2}, {2, 2}, {2, 4}}},
 	} {
 		d := New(Config{Servers: tc.servers, Timeout: time.Minute})
