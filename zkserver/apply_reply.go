@@ -70,7 +70,7 @@ const (
 	// already be waiting to be applied.
 	memberDirectSends = 16
 
-	// standaloneDirectSends is the limit for a standalone server. It covers every reply of one
+	// standaloneDirectSends is the limit for a standalone server. It covers every reply of a usual
 	// chunk of commands (see applyChunk). Sending delays nothing, because the server waits for the
 	// clients that it has just answered before it writes the next batch: see standaloneInlineBytes.
 	standaloneDirectSends = applyChunk

@@ -23,7 +23,7 @@ import (
 // 300 to 600 ms becomes 400 to 600 ms. A leader fails on average half an interval after its last
 // heartbeat, so a failover at rest takes no longer than a failover under load.
 const (
-	restTicks  = 25 // heartbeat interval at rest; below electionTicks, the interval of the leader's quorum check
+	restTicks  = 25 // heartbeat interval at rest
 	restAfter  = electionTicks
 	graceTicks = 20
 
@@ -101,8 +101,9 @@ func (l *loop) noteRest(m *pb.Message) {
 // leaderRests reports whether this member follows a leader that is at rest.
 func (l *loop) leaderRests() bool { return l.leader != 0 && l.leader == l.pacer.restingLeader }
 
-// tickRaft passes a tick to Raft. A leader at rest passes restTicks at a time, and the outbox
-// merges the resulting heartbeats.
+// tickRaft passes a tick to Raft. A leader at rest passes several ticks per interval, and the outbox
+// merges the resulting heartbeats. It passes only half an election timeout, so that the followers have
+// 150 ms to answer before a quorum check even if the rest ends right afterwards.
 func (l *loop) tickRaft() {
 	switch {
 	case l.leaderRests():
@@ -114,7 +115,7 @@ func (l *loop) tickRaft() {
 	case !l.leading || !l.atRest():
 		l.raft.Tick()
 	case l.pacer.next(l.clock-1, restTicks) == l.clock:
-		for range restTicks {
+		for range electionTicks / 2 {
 			l.raft.Tick()
 		}
 	}

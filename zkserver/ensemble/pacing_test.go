@@ -84,7 +84,7 @@ func TestIsolatedLeaderAtRestStepsDown(t *testing.T) {
 				m.paused = time.Hour
 			}
 		}
-		s.within((2*electionTicks+restTicks)*tick, "the leader to step down", func() bool { return !leader.node.loop.leading })
+		s.within((4*restTicks+1)*tick, "the leader to step down", func() bool { return !leader.node.loop.leading })
 	})
 }
 
