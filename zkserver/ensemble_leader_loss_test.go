@@ -184,6 +184,10 @@ func TestClientsAreDisconnectedWithoutLeader(t *testing.T) {
 		if !g.exists("/x", false) {
 			r.Error("no /x")
 		}
+		elected := time.Now() // the timeout counts from the last contact, which must not be with the old leader
+		r.await("contact with the new leader", func() bool {
+			return r.servers[a].member.Role().Leading || r.servers[a].member.Heard().After(elected)
+		})
 		r.kill(b)
 		g.xid++
 		g.send(g.xid, wire.OpSetData, &wire.SetDataRequest{Path: "/x", Version: -1}) // this write is never answered
