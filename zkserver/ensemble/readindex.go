@@ -35,7 +35,12 @@ type readers struct {
 	done  []chan struct{}
 }
 
-// readIndexTicks is the timeout after which a ReadIndex request is considered lost.
+// readIndexTicks is the timeout after which a ReadIndex request is considered lost. The request is
+// retried in the loop's next turn. At rest, that turn may be a heartbeat interval away, so the retry comes
+// 100 to 350 ms after the request.
+//
+// The loop does not set its timer for this timeout. That would cost a wake-up for every answered request,
+// because the Go runtime still wakes at the earlier time after a timer is reset to a later time.
 const readIndexTicks = 10
 
 func newReadIndexQueue() *readIndexQueue {
@@ -93,7 +98,7 @@ func (r *readIndexQueue) encode() []byte {
 }
 
 // tick retries a request that has timed out. Raft drops requests while there is no leader, and the
-// network may lose them. tick is called every 10 ms.
+// network may lose them. tick is called once for every 10 ms that have elapsed.
 func (r *readIndexQueue) tick() {
 	if r.age++; len(r.inFlight) > 0 && r.age >= readIndexTicks {
 		r.retry()
