@@ -148,3 +148,82 @@ func TestFollowersNoticeEndOfRest(t *testing.T) {
 		s.within(time.Second, "marked heartbeats", func() bool { return resting() == 2 })
 	})
 }
+
+// passUntilHeartbeat runs the simulation until the leader at rest has sent its next heartbeats. The
+// followers have not received them yet.
+func (s *sim) passUntilHeartbeat() {
+	l := s.leader().node.loop
+	due := l.pacer.next(l.clock, restTicks)
+	s.within((restTicks+1)*tick, "a heartbeat", func() bool { return l.clock >= due })
+}
+
+// Raft's clock speeds up when a rest ends. The next quorum check must still leave the followers time to
+// answer the last heartbeat. The rounds cover different phases of that check.
+func TestLeaderWaitsForSlowFollowersWhenRestEnds(t *testing.T) {
+	runIdleScenario(t, func(s *sim) {
+		leader := s.leader()
+		changed := leader.node.RoleChanged()
+		for round := range 40 {
+			s.passUntilHeartbeat()
+			for _, m := range s.members {
+				if m != leader {
+					m.paused = s.now() + 140*time.Millisecond
+				}
+			}
+			leader.node.loop.markBusy()
+			leader.loop() // sets the timer
+			s.pass(time.Second + s.upTo(2*time.Second))
+			select {
+			case <-changed:
+				s.t.Fatalf("the leader stepped down in round %d", round)
+			default:
+			}
+		}
+	})
+}
+
+// A restarted member learns of the leader from a heartbeat, and must not wait a whole rest interval for it.
+func TestLeaderLeavesRestWhenMemberReconnects(t *testing.T) {
+	runIdleScenario(t, func(s *sim) {
+		leader := s.leader()
+		follower := s.members[leader.number%3]
+		follower.crash(false)
+		s.pass(time.Second)
+		s.passUntilHeartbeat()
+		s.pass(2 * tick) // the heartbeat is lost
+
+		follower.boot()
+		leader.node.ReceiveReached(follower.number) // the simulated network does not report connections
+		leader.poll()
+		s.within(2*heartbeatTicks*tick, "the restarted member to follow", func() bool { return follower.node.Role().HasLeader })
+	})
+}
+
+// A ReadIndex request does not move the timer of a member at rest: see readIndexTicks. A lost request is
+// retried anyway, whatever its phase in the heartbeat interval.
+func TestLostReadIndexAtRestIsRetriedWithoutTimer(t *testing.T) {
+	runIdleScenario(t, func(s *sim) {
+		leader := s.leader()
+		follower := s.members[leader.number%3]
+		for phase := range time.Duration(restTicks - 1) {
+			s.passUntilHeartbeat()
+			s.pass((phase + 1) * tick)
+			done, timerAt := make(chan struct{}), follower.timerAt
+			s.cut[follower.number][leader.number] = true
+			follower.node.reads.add(done)
+			follower.loop()
+			s.cut.heal()
+			if follower.timerAt != timerAt {
+				s.t.Fatalf("the request moved the timer from %v to %v", timerAt, follower.timerAt)
+			}
+			s.within((readIndexTicks+restTicks+1)*tick, "the read to finish", func() bool {
+				select {
+				case <-done:
+					return true
+				default:
+					return false
+				}
+			})
+		}
+	})
+}

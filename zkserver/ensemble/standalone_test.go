@@ -144,6 +144,27 @@ func TestTheNextBatchIsWrittenWhileTheLastIsApplied(t *testing.T) {
 	}
 }
 
+// Each batch has a fixed cost, so the commands that arrive while the machine is behind must share a batch.
+func TestSlowMachineGetsFewBatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, commands := startHeld(t, 0), strings.Split("abcdefghijklmnopqrst", "")
+		before := len(s.machine.batches)
+		s.writesFor(t, commands[:1])
+		for _, c := range commands[1:] {
+			propose(t, s.node, c)
+			select {
+			case s.finish <- struct{}{}:
+			default: // the writer is waiting for the machine
+			}
+			synctest.Wait()
+		}
+		s.release(t, commands)
+		if got, limit := len(s.machine.batches)-before, len(commands)/4; got > limit {
+			t.Errorf("%d commands were applied in %d batches, want at most %d", len(commands), got, limit)
+		}
+	})
+}
+
 func TestASmallBatchIsAppliedBeforeTheNextIsWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, commands := startHeld(t, 200), []string{"a", "b"}
