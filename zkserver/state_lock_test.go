@@ -1,6 +1,8 @@
 package zkserver
 
 import (
+	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -38,6 +40,39 @@ func TestWaitingFunctionsShareOneLockAcquisition(t *testing.T) {
 			if wg.Wait(); ran != callers {
 				t.Errorf("%d functions ran, want %d", ran, callers)
 			}
+		}
+	})
+}
+
+// Connections that open or close while another connection is waiting for the lock do not acquire it themselves.
+func TestConnectionsShareOneLockAcquisition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newRig(t)
+		r := b.replica
+		pipeConn := func() *conn {
+			_, far := net.Pipe()
+			return newConn(b.Server, far, addrOf(far))
+		}
+		opening, closing := pipeConn(), pipeConn()
+		r.addConn(closing)
+
+		lock := make(gateLock) // replaces r.mu, because synctest.Wait does not return while a goroutine waits for a mutex
+		go r.connChanges.do(lock, func() {})
+		synctest.Wait()
+		go r.addConn(opening)
+		go r.removeConn(closing)
+		synctest.Wait()
+		if slices.Contains(r.connections(), opening) {
+			t.Error("addConn acquired the lock itself")
+		}
+		if !slices.Contains(r.connections(), closing) {
+			t.Error("removeConn acquired the lock itself")
+		}
+
+		lock <- struct{}{}
+		synctest.Wait()
+		if got, want := r.connections(), []*conn{opening}; !slices.Equal(got, want) {
+			t.Errorf("connections = %v, want %v", got, want)
 		}
 	})
 }
