@@ -14,7 +14,8 @@ SEEDS   ?= 1000
 
 # All targets use the same flags, so that they share the build cache. Only the race detector needs cgo.
 # The tag removes urfave/cli's man page generator, which mw does not use and which slows down every start.
-export GOFLAGS     := $(strip -tags=urfave_cli_no_docs $(shell go env GOFLAGS 2>/dev/null) -trimpath)
+# The binaries are stripped, so compiling debug information would only cost time.
+export GOFLAGS     := $(strip -tags=urfave_cli_no_docs -gcflags=all=-dwarf=false $(shell go env GOFLAGS 2>/dev/null) -trimpath)
 export CGO_ENABLED := 0
 
 # A higher GOGC makes compiling about 20% faster. The test binaries run with the default GOGC.
@@ -83,7 +84,7 @@ race-compile:
 	$(FAST_COMPILE) CGO_ENABLED=1 go list -race -test -export $(RACE_PACKAGES) > /dev/null
 
 # The dependencies of bench/peers are compiled only for checking. Disabling inlining halves their compile time.
-PEERS := -gcflags=github.com/redis/...=-l -gcflags=github.com/jackc/...=-l
+PEERS := '-gcflags=github.com/redis/...=-l -dwarf=false' '-gcflags=github.com/jackc/...=-l -dwarf=false'
 
 lint: export GOGC := 400
 lint: ## run gofmt, vet, staticcheck and go mod tidy
