@@ -23,7 +23,7 @@
 // # Mixed versions
 //
 // Other tests build a release from the Git history and run its servers, masters, workers and
-// clients together with those of the working tree. A build takes long, so "make test" covers
+// clients together with those of the working tree. A build takes long, so "make long" covers
 // only the latest release, and "make interop" covers the earlier ones.
 //
 // # What is promised

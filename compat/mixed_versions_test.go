@@ -20,7 +20,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-func TestMixedWithLatestRelease(t *testing.T) { testMixedVersions(t, releases[len(releases)-1]) }
+func TestLongMixedWithLatestRelease(t *testing.T) { testMixedVersions(t, releases[len(releases)-1]) }
 
 func TestInteropMixedWithEarlierReleases(t *testing.T) {
 	requireInterop(t)
