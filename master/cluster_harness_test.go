@@ -25,6 +25,8 @@ type cluster struct {
 	t   testing.TB
 	cfg coordinator.Config
 	s   *coordinator.Session // the test's own session, for submitting and observing
+
+	listener *zktest.Listener // the in-memory server's listener; set only by inBubble
 }
 
 // newCluster starts an in-process server. If MW_TEST_ZK is set to "host:port", it uses a new chroot
@@ -302,7 +304,7 @@ func inBubble(t *testing.T, test func(q *cluster, link *faultyLink)) {
 	synctest.Test(t, func(t *testing.T) {
 		server := zktest.NewServer(t, zktest.InMemory)
 		front := zktest.NewListener()
-		q := &cluster{t: t, cfg: coordinator.Config{
+		q := &cluster{t: t, listener: server.Listener(), cfg: coordinator.Config{
 			Servers: []string{server.Addr()}, Dial: server.Dial, SessionTimeout: virtualTimeout,
 		}}
 		link := &faultyLink{zktest.NewMemoryProxy(t, front, server.Listener()), *q}
