@@ -398,6 +398,26 @@ func TestCrashWithDeepBatchUsesNoRetries(t *testing.T) {
 	})
 }
 
+// With a MaxLost of 1, a task that waited on a crashed worker would end as dead without having run.
+func TestNoTaskWaitsOnWorkerIfOneDeathIsFinal(t *testing.T) {
+	inBatchCluster(t, func(b *batchCluster) {
+		b.warmUp(shortTask)
+		b.setPaused(true)
+		ids := b.submitAll(batchOf(shortTask, blocks, blocks)) // occupies every worker
+		b.setPaused(false)
+		for _, w := range b.workers {
+			w.crash()
+		}
+		b.startWorker("w4")
+		for _, id := range ids[:len(b.workers)] {
+			b.wantResult(id, task.StatusDead, 1, task.OutcomeLost)
+		}
+		for _, id := range ids[len(b.workers):] {
+			b.wantResult(id, task.StatusDone, 1, task.OutcomeDone)
+		}
+	}, func(c *master.Config) { c.MaxLost = 1 })
+}
+
 // A stopped master is replaced before the worker hands back its waiting tasks. A partitioned master is replaced afterwards.
 func TestDeepBatchSurvivesFailover(t *testing.T) {
 	for name, fail := range map[string]func(*candidate, *faultyLink){

@@ -77,6 +77,7 @@ func New(l Limits, now time.Time) *Board {
 	b.ready = readySet{units: units, classes: &b.classes, workers: workers}
 	b.keys = keyTable{clock: c, units: units, limits: &b.limits, ready: &b.ready, byName: make(map[string]*limitKey), charges: make(map[Unit]keyCharge)}
 	b.workers = newWorkerTable(c, &b.events, units, &b.classes)
+	b.workers.noPrefetch = l.MaxLost == 1
 	b.reads = readQueue{clock: c, units: units, classes: &b.classes, ready: &b.ready, workers: workers, backlog: new(backlog)}
 	b.timers = timers{clock: c, units: units}
 	b.deps = dependencies{clock: c, units: units, successors: make(map[Unit]*successor), predecessors: make(map[Unit]*predecessor)}

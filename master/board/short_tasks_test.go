@@ -169,8 +169,9 @@ func TestBatchExceedsSlotsOnlyOnIdleWorker(t *testing.T) {
 		"manual":           {func(c *capacity) { c.owner.manual = true }, true, 0},
 		"remote":           {func(c *capacity) { c.reg.Knows = []string{lease.Remote} }, true, 0},
 		"lending":          {func(c *capacity) { c.owner.reg.Lent = 1 }, true, 0},
+		"no prefetching":   {func(c *capacity) { c.owner.table.noPrefetch = true }, true, 0},
 	} {
-		c := &capacity{owner: &worker{}, reg: &task.Registration{}, free: slots}
+		c := &capacity{owner: &worker{table: &workerTable{}}, reg: &task.Registration{}, free: slots}
 		tt.change(c)
 		if b := beginBatch(c, short(), tt.mayQueue, now); b.queued != tt.want {
 			t.Errorf("%s: %d queued units, want %d", name, b.queued, tt.want)

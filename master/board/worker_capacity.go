@@ -139,7 +139,7 @@ func (t *workerTable) capacityOf(w *worker) capacity {
 
 // mayPrefetch reports whether the worker may be assigned more units than it has slots. A worker with lent
 // slots may not, because the prefetched units could overtake children.
-func (w *worker) mayPrefetch() bool { return !w.manual && w.reg.Lent == 0 }
+func (w *worker) mayPrefetch() bool { return !w.manual && w.reg.Lent == 0 && !w.table.noPrefetch }
 
 // prefetchAt returns the prefetch capacity that the worker's completion rate allows.
 func (c *capacity) prefetchAt(now time.Time) int {

@@ -147,6 +147,10 @@ type workerTable struct {
 	units   *unitTable
 	classes *classTable
 
+	// noPrefetch is true if one worker death makes a task dead. A task's first death counts even if the task
+	// has not started, so tasks must not wait on a worker.
+	noPrefetch bool
+
 	byName   map[string]*worker
 	order    []*worker       // cached result of workerTable.sorted; nil if it must be rebuilt
 	obsolete []assignmentKey // assignments to delete; entries may be stale
