@@ -76,10 +76,14 @@ type WorkerView struct {
 func (b *Board) Workers() []WorkerView {
 	out, now := make([]WorkerView, 0, len(b.workers.byName)), b.clock.now
 	for _, w := range b.workers.sorted() {
+		ahead := 0
+		if w.mayPrefetch() {
+			ahead = w.rate.prefetch(now)
+		}
 		out = append(out, WorkerView{
 			Worker: w.name, Name: w.reg.Name, Addr: w.reg.Addr,
 			Alive: w.alive, Ready: w.hasList, Drained: w.drained, Slots: w.reg.Slots,
-			Load: len(w.assigned) + b.workers.slotsStopping(w), Ahead: w.rate.prefetch(now), Rate: w.completed.at(now),
+			Load: len(w.assigned) + b.workers.slotsStopping(w), Ahead: ahead, Rate: w.completed.at(now),
 		})
 	}
 	return out

@@ -122,6 +122,14 @@ func TestPrefetchDoublesForStarvedWorker(t *testing.T) {
 	}
 }
 
+func TestDisabledPrefetchIsShownAsZero(t *testing.T) {
+	b, _ := boardWithBusyWorker(200, 1000.5)
+	b.workers.noPrefetch = true
+	if got := b.Workers()[0].Ahead; got != 0 {
+		t.Errorf("prefetch = %d, want 0", got)
+	}
+}
+
 // boardWithIdleWorker returns a leading board and its current time. The board has no tasks and one
 // worker, w, with 10 slots.
 func boardWithIdleWorker() (*Board, time.Time) {
