@@ -12,9 +12,10 @@ FAULTS  ?= 200
 ROUNDS  ?= 100
 SEEDS   ?= 1000
 
-# All targets use the same flags, so that they share the build cache. Only the race detector needs cgo.
+# The targets that build or test use the same flags, so that they share the build cache.
+# Only the race detector needs cgo.
 # The tag removes urfave/cli's man page generator, which mw does not use and which slows down every start.
-# The binaries are stripped, so compiling debug information would only cost time.
+# bin/mw and the test binaries are stripped, so compiling debug information would only cost time.
 export GOFLAGS     := $(strip -tags=urfave_cli_no_docs -gcflags=all=-dwarf=false $(shell go env GOFLAGS 2>/dev/null) -trimpath)
 export CGO_ENABLED := 0
 

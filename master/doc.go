@@ -90,7 +90,7 @@
 // # Worker failures
 //
 // The tasks of a dead worker are assigned before waiting tasks, and to a different machine if
-// possible. A task becomes "dead" once [Config.MaxLost] workers have died while running it.
+// possible. A task becomes "dead" once [Config.MaxLost] workers have died with it.
 // Interrupted attempts and tasks that a worker hands back do not count toward that limit.
 //
 // When a worker dies, all of its tasks are lost, not only the task that caused the death. Three

@@ -181,8 +181,9 @@ type Config struct {
 	MaxWaiting      int64
 	MaxWaitingBytes int64
 
-	// MaxLost is how many workers may die while running a task before the task's status becomes
-	// "dead". Default: 5.
+	// MaxLost is how many workers may die with a task before the task's status becomes "dead". The
+	// first death counts even if the task has not started, so a value of 1 disables prefetching.
+	// Default: 5.
 	MaxLost int
 
 	// KeyFile is the path of this process's private key, if it has one. "mw doctor" checks the

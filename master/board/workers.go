@@ -148,7 +148,7 @@ type workerTable struct {
 	classes *classTable
 
 	// noPrefetch is true if one worker death makes a task dead. A task's first death counts even if the task
-	// has not started, so tasks must not wait on a worker.
+	// has not started, so tasks must not wait on a worker. An array element always survives its first death.
 	noPrefetch bool
 
 	byName   map[string]*worker

@@ -52,7 +52,7 @@ Examples:
 			&cli.DurationFlag{Name: "history", Value: 30 * 24 * time.Hour, Usage: "keep tasks in the history for `D`; 0 disables the history", DefaultText: "30d"},
 			&cli.IntFlag{Name: "history-tasks", Value: 100_000, Usage: "keep at most `N` tasks in the history"},
 			&cli.IntFlag{Name: "history-bytes", Value: 64 << 20, Usage: "limit the history to `N` bytes; servers keep it in memory"},
-			&cli.IntFlag{Name: "max-lost", Value: 5, Usage: "end a task in the state \"dead\" after `N` workers have died while running it; after the first two, a death counts only if the worker was running no other task"},
+			&cli.IntFlag{Name: "max-lost", Value: 5, Usage: "end a task in the state \"dead\" after `N` workers have died with it; after the first two, a death counts only if the worker was running no other task; 1 also disables prefetching"},
 			metricsFlag(),
 			daemon.InsecureFlag(),
 		}, apiFlags(), cmdline.ServiceFlags()),
