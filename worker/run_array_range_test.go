@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -117,6 +118,22 @@ func TestSlowElementGivesTheOthersBack(t *testing.T) {
 		b.awaitGone(b.unit(inst, 0, 999))
 		if f := b.mergeParts(1000); f.letters != "t999." || time.Since(began).Round(time.Second) != time.Minute {
 			b.t.Errorf("reported %+v after %v", f, time.Since(began))
+		}
+	})
+}
+
+// The server sends no new listing after the worker has deleted its own assignment.
+func TestWorkerExitsPromptlyAfterItsLastUnit(t *testing.T) {
+	inBubble(t, Config{Slots: 1}, func(b bubble) {
+		inst := b.instance("")
+		b.create(task.PathPrefix, `{"handler":"wait","array":{"count":1}}`)
+		b.create(b.unit(inst, 0, 0), "")
+		<-b.wait.began
+		synctest.Wait()
+		began := time.Now()
+		_ = b.end() // returns the context's error
+		if took := time.Since(began); took > time.Second {
+			b.t.Errorf("the worker exited after %v", took)
 		}
 	})
 }

@@ -55,6 +55,7 @@ type assignment struct {
 	since    time.Time // when the assignment was queued
 	listed   int       // number of the newest listing that contains the assignment
 	relisted bool      // a listing arrived after the read began and contains it, so the read may be stale
+	reread   bool      // added again because of a listing that may be stale, so the znode may not exist
 
 	cancelled bool // renamed to task.CancelPath; the report finishes the task
 }
@@ -138,6 +139,13 @@ func (s *slots) add(id task.ID) *assignment {
 	return a
 }
 
+// addAgain tracks a forgotten assignment again, because the newest listing still contains it.
+func (s *slots) addAgain(id task.ID) *assignment {
+	a := s.add(id)
+	a.reread = true
+	return a
+}
+
 func (s *slots) forget(a *assignment) {
 	if s.assignments[a.task] == a {
 		delete(s.assignments, a.task)
@@ -183,7 +191,7 @@ func (s *slots) gone(a *assignment) (again *assignment) {
 	if !a.relisted {
 		return nil
 	}
-	return s.add(a.task)
+	return s.addAgain(a.task)
 }
 
 // start returns the assignments to start now. A suspected poison task runs in isolation, so that no
@@ -280,17 +288,20 @@ func (s *slots) closed(a *assignment, zxid int64) (again *assignment) {
 	if a.listed < s.lists {
 		return nil
 	}
-	return s.add(a.task)
+	return s.addAgain(a.task)
 }
 
 // drain stops starting attempts and returns the assignments to hand back immediately. Assignments
 // that arrive later are handed back only after maxSlotWait, so that the master does not reassign
 // tasks to this worker in a tight loop.
+//
+// An assignment that is being reread is left alone. Listings omit the instance's own deletions, so
+// only the read can show that the znode is gone. A hand-back would be rejected and repeated.
 func (s *slots) drain() []*assignment {
 	s.draining = true
 	back := s.unqueue(func(*assignment) bool { return true })
 	for _, a := range s.assignments {
-		if a.phase == unread {
+		if a.phase == unread && !a.reread {
 			a.phase = closing
 			back = append(back, a)
 		}

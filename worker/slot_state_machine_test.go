@@ -170,6 +170,10 @@ func TestSlots(t *testing.T) {
 			"list a b c d => read a b c d", "found a", "found b", "found c", "start => start a b", "drain => back c d", "found d", "start",
 			"list a b c d e => read e", "found@0 e", "end a => report", "start", "overdue@100", "overdue@250 => back e",
 		}},
+		{"drain hands back a closed assignment only if it is found again", []string{
+			"list a b => read a b", "found a", "found b", "start => start a b", "drain", "end a => report", "end b => report",
+			"closed a => read a", "closed b => read b", "drain", "gone a", "found b", "drain => back b",
+		}},
 		{"a suspect runs alone, and the others wait for it", []string{
 			"list a B c => read B a c", "found@0 a", "found@0 B", "found@100 c", "start => start a", "start", "end a => report",
 			"start => start B", "start", "overdue@249", "end B => report", "start => start c",
