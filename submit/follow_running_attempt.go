@@ -30,25 +30,31 @@ type Current struct {
 }
 
 // Current returns the attempt that is assigned to a worker. It returns the zero value if the task
-// is waiting or has finished.
+// is waiting, has finished, or is an array.
 func (h *Handle) Current(ctx context.Context) (Current, error) {
 	var cur Current
-	err := h.withSession(ctx, func(s *coordinator.Session) error {
-		assignments, err := readAssignments(ctx, s)
-		if err != nil || assignments[h.id].instance == "" {
-			cur = Current{}
-			return err
-		}
-		cur, err = readCurrent(ctx, s, h.id, assignments[h.id])
-		if errors.Is(err, coordinator.ErrNoNode) {
-			cur, err = Current{}, nil // the task finished or moved after it was listed
-		}
+	err := h.withSession(ctx, func(s *coordinator.Session) (err error) {
+		cur, err = findCurrent(ctx, s, h.id)
 		return err
 	})
 	if err != nil {
 		return Current{}, fmt.Errorf("submit: %s: %w", h.id, err)
 	}
 	return cur, nil
+}
+
+// findCurrent implements [Handle.Current].
+func findCurrent(ctx context.Context, s *coordinator.Session, id task.ID) (Current, error) {
+	for {
+		units, err := readUnits(ctx, s)
+		if err != nil || units[id].instance == "" {
+			return Current{}, err
+		}
+		// The znode is missing if the task finished, moved or was cancelled after it was listed.
+		if cur, err := readCurrent(ctx, s, id, units[id]); !errors.Is(err, coordinator.ErrNoNode) {
+			return cur, err
+		}
+	}
 }
 
 // readCurrent reads a task's assignment znode.
@@ -82,35 +88,54 @@ type location struct {
 	reports bool // some attempt on this worker has reported progress
 }
 
-// locate finds the task's current attempt. If the task is not assigned, the location's Serves
-// method returns false.
+// errWorkerGone reports that a task is assigned to a worker that is not registered.
+var errWorkerGone = errors.New("its worker is gone")
+
+// locate finds the task's current attempt. If the task is not assigned, the location is zero. If
+// the error wraps errWorkerGone, the location has only the instance and the attempt number.
 func (h *Handle) locate(ctx context.Context) (location, error) {
 	var at location
 	err := h.withSession(ctx, func(s *coordinator.Session) error {
 		at = location{}
-		assignments, err := readAssignments(ctx, s)
-		if err != nil || assignments[h.id].instance == "" {
-			return err
-		}
-		cur, err := readCurrent(ctx, s, h.id, assignments[h.id])
-		if err != nil {
+		cur, err := findCurrent(ctx, s, h.id)
+		if err != nil || cur.Worker == "" {
 			return err
 		}
 		data, _, err := s.Get(ctx, task.WorkerPath(cur.Worker))
 		r := task.ParseRegistration(data)
 		at = location{outputSource{cur.Worker, output.PlaceOf(r)}, cur.Number, r.Reports}
+		if errors.Is(err, coordinator.ErrNoNode) {
+			return fmt.Errorf("submit: %s: %w: %s", h.id, errWorkerGone, cur.Worker)
+		}
 		return err
 	})
 	return at, err
 }
 
+// hasEnded reports whether a located attempt is no longer the task's current attempt. Callers check
+// that after a query to the worker has failed, because a worker may exit when its attempts end.
+func (h *Handle) hasEnded(ctx context.Context, at location) bool {
+	if at.instance == "" {
+		return false
+	}
+	now, err := h.Current(ctx)
+	return err == nil && (now.Worker != at.instance || now.Number != at.attempt)
+}
+
 // Running asks the task's worker whether the command has started. It returns false if the task is
 // not assigned, and an error if the worker cannot be queried.
-func (h *Handle) Running(ctx context.Context) (bool, error) {
+func (h *Handle) Running(ctx context.Context) (running bool, err error) {
 	at, err := h.locate(ctx)
-	if err != nil || !at.Serves() {
-		return false, err
+	if err == nil && at.Serves() {
+		running, err = h.askRunning(ctx, at)
 	}
+	if err != nil && h.hasEnded(ctx, at) {
+		return false, nil
+	}
+	return running, err
+}
+
+func (h *Handle) askRunning(ctx context.Context, at location) (bool, error) {
 	resp, err := h.c.outputs.Ask(ctx, at.Place, http.MethodHead, output.Path(h.id, at.attempt, Stdout), 0)
 	if err != nil {
 		return false, err
@@ -125,28 +150,36 @@ func (h *Handle) Running(ctx context.Context) (bool, error) {
 	return false, fmt.Errorf("submit: worker at %s: %w: %s", at.Place, output.ErrNoOutput, resp.Status)
 }
 
-// Peek writes the running attempt's output so far to w. It returns false if no attempt has started.
+// Peek writes the running attempt's output so far to w. It returns false if no attempt is running.
 func (h *Handle) Peek(ctx context.Context, stream Stream, w io.Writer) (started bool, err error) {
-	at, err := h.locate(ctx)
-	if err != nil || !at.Serves() {
-		return false, err
-	}
-	err = h.copyRunningOutput(ctx, at, stream, w)
-	if errors.Is(err, output.ErrNoOutput) {
-		return false, nil // assigned, but still waiting for a slot
+	err = h.copyRunningOutput(ctx, 0, stream, w)
+	if errors.Is(err, errNotAssigned) || errors.Is(err, output.ErrNoOutput) { // The second case is an attempt that waits for a slot.
+		return false, nil
 	}
 	return err == nil, err
 }
 
-// copyRunningOutput copies the output that an unfinished attempt has produced so far.
-func (h *Handle) copyRunningOutput(ctx context.Context, at location, stream Stream, w io.Writer) error {
+// errNotAssigned reports that an attempt is not assigned to a worker that serves output.
+var errNotAssigned = errors.New("submit: the attempt is not assigned")
+
+// copyRunningOutput copies the output that the current attempt has produced so far. Unless number
+// is 0, the attempt must have that number. If the error is errNotAssigned, nothing was written.
+func (h *Handle) copyRunningOutput(ctx context.Context, number int, stream Stream, w io.Writer) error {
+	at, err := h.locate(ctx)
+	if err == nil && !at.Serves() || at.instance != "" && number != 0 && at.attempt != number {
+		return errNotAssigned
+	}
 	out := &output.Copy{To: w}
-	err := h.c.outputs.Insist(ctx, h.id, out, false, func() error { return h.c.outputs.Fetch(ctx, at.Place, output.Path(h.id, at.attempt, stream), out) })
+	if err == nil {
+		err = h.c.outputs.Insist(ctx, h.id, out, false, func() error { return h.c.outputs.Fetch(ctx, at.Place, output.Path(h.id, at.attempt, stream), out) })
+	}
 	switch {
 	case out.Err != nil:
 		return out.Err
 	case err == nil && out.Gone > 0:
 		return &PartialError{Stream: stream, Got: out.N, Total: out.At(), Err: errHeadDiscarded}
+	case err != nil && out.N == 0 && h.hasEnded(ctx, at):
+		return errNotAssigned
 	}
 	return err
 }
@@ -158,48 +191,48 @@ var ErrNoAttempt = errors.New("submit: no such attempt")
 // [Handle.Output]. For the running attempt, it writes the output so far. The error wraps
 // [ErrNoAttempt] or [ErrNoTask] if the attempt does not exist.
 func (h *Handle) AttemptOutput(ctx context.Context, number int, stream Stream, w io.Writer) error {
+	r, err := h.findAttempt(ctx, number)
+	if errors.Is(err, ErrNoAttempt) && number > 0 {
+		switch err := h.copyRunningOutput(ctx, number, stream, w); {
+		case errors.Is(err, output.ErrNotKept):
+			return nil // assigned, but still waiting for a slot
+		case !errors.Is(err, errNotAssigned):
+			return err
+		}
+		r, err = h.findAttempt(ctx, number) // The attempt may have finished in the meantime.
+	}
+	if err != nil {
+		return err
+	}
+	return h.Output(ctx, r, stream, w)
+}
+
+// findAttempt returns a result that describes a finished attempt. The error wraps [ErrNoAttempt] if
+// the attempt has no record.
+func (h *Handle) findAttempt(ctx context.Context, number int) (Result, error) {
 	var a task.Attempt
 	err := h.withSession(ctx, func(s *coordinator.Session) error {
 		data, _, err := s.Get(ctx, task.AttemptPath(h.id, number))
 		a = task.ParseAttempt(data)
 		return err
 	})
-	switch {
-	case errors.Is(err, coordinator.ErrNoNode):
-		return h.currentOutput(ctx, number, stream, w)
-	case err != nil:
-		return fmt.Errorf("submit: %s: %w", h.id, err)
+	if err == nil {
+		return Result{ID: h.id, Attempts: number, Last: a}, nil
 	}
-	return h.Output(ctx, Result{ID: h.id, Attempts: number, Last: a}, stream, w)
-}
-
-// currentOutput implements AttemptOutput for an attempt without a znode. Such an attempt is either
-// unfinished, or the last attempt of a task in the history.
-func (h *Handle) currentOutput(ctx context.Context, number int, stream Stream, w io.Writer) error {
-	r, err := h.Result(ctx)
-	if errors.Is(err, ErrNoTask) {
-		return err
+	if !errors.Is(err, coordinator.ErrNoNode) {
+		return Result{}, fmt.Errorf("submit: %s: %w", h.id, err)
 	}
-	if err == nil && r.Attempts == number {
-		return h.Output(ctx, r, stream, w)
+	switch r, err := h.Result(ctx); { // The task may be in the history.
+	case err == nil && r.Attempts == number:
+		return r, nil
+	case err == nil && number > 0 && number < r.Attempts:
+		// The history keeps only the last attempt, and attempts that do not count as retries are
+		// pruned; see [task.Attempt.IsFree].
+		return Result{}, fmt.Errorf("submit: %s: %w: attempt %d is no longer stored; the last attempt is %d", h.id, ErrNoAttempt, number, r.Attempts)
+	case err != nil && !errors.Is(err, ErrNotEnded):
+		return Result{}, err
 	}
-	// The attempt's record was deleted. The history keeps only the last attempt, and attempts that
-	// do not count as retries are pruned; see [task.Attempt.IsFree].
-	if err == nil && number > 0 && number < r.Attempts {
-		return fmt.Errorf("submit: %s: %w: attempt %d is no longer stored; the last attempt is %d", h.id, ErrNoAttempt, number, r.Attempts)
-	}
-	at, err := h.locate(ctx)
-	if err != nil {
-		return err
-	}
-	if at.attempt != number || !at.Serves() {
-		return fmt.Errorf("submit: %s: %w: %d", h.id, ErrNoAttempt, number)
-	}
-	err = h.copyRunningOutput(ctx, at, stream, w)
-	if errors.Is(err, output.ErrNotKept) {
-		return nil // assigned, but still waiting for a slot
-	}
-	return err
+	return Result{}, fmt.Errorf("submit: %s: %w: %d", h.id, ErrNoAttempt, number)
 }
 
 // [Handle.Follow] polls for the task's worker at an interval that grows from minFollowPoll, which

@@ -141,10 +141,19 @@ var ErrNoProgress = errors.New("submit: the task has not reported any progress")
 // "mw report", and handlers can report it too. The error wraps [ErrNoProgress] if there is no
 // report.
 func (h *Handle) Progress(ctx context.Context) (task.Progress, error) {
+	var p task.Progress
 	at, err := h.locate(ctx)
-	if err != nil {
-		return task.Progress{}, err
+	if err == nil {
+		p, err = h.progressAt(ctx, at)
 	}
+	if errors.Is(err, errWorkerGone) || err != nil && !errors.Is(err, ErrNoProgress) && h.hasEnded(ctx, at) {
+		err = fmt.Errorf("%s: %w", h.id, ErrNoProgress)
+	}
+	return p, err
+}
+
+// progressAt fetches the progress report of a located attempt.
+func (h *Handle) progressAt(ctx context.Context, at location) (task.Progress, error) {
 	if at.instance != "" && !at.Serves() {
 		remote, err := h.c.remoteProgress(ctx)
 		if p, ok := remote[progressKey{at.instance, h.id}]; ok && p.Attempt == at.attempt || err != nil {
