@@ -85,27 +85,12 @@ type Attempt struct {
 func (c *Client) Task(ctx context.Context, id task.ID) (Task, []Attempt, error) {
 	var t Task
 	var attempts []Attempt
-	err := c.withSession(ctx, func(s *coordinator.Session) error {
-		assignments, err := readRunning(ctx, s)
-		if err != nil {
-			return err
-		}
-		t, err = readTask(ctx, s, id, assignments[id])
-		if err == nil {
-			err = t.deriveWorkflowState(ctx, s, assignments)
-		}
-		if err == nil {
-			attempts, err = readAttempts(ctx, s, id)
-		}
-		if errors.Is(err, ErrNoTask) {
-			t, attempts, err = readFinished(ctx, s, id)
-		}
-		if err == nil && t.Spec.Array != nil && t.source == inTasks {
-			err = readElements(ctx, s, &t)
-		}
-		if err == nil {
-			c.newProgressCache().fillOne(ctx, assignments, &t)
-			err = t.readHook(ctx, s)
+	err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
+		for range maxTaskReads {
+			t, attempts, err = c.readWithAttempts(ctx, s, id)
+			if err != nil || len(attempts) == 0 || attempts[len(attempts)-1].Number == t.Attempts {
+				break
+			}
 		}
 		return err
 	})
@@ -117,6 +102,35 @@ func (c *Client) Task(ctx context.Context, id task.ID) (Task, []Attempt, error) 
 		t.Worker = cmp.Or(t.Worker, t.Last.Worker)
 	}
 	return t, attempts, nil
+}
+
+// maxTaskReads limits how often [Client.Task] reads a task whose attempts change during the read.
+const maxTaskReads = 3
+
+// readWithAttempts reads a task and then its finished attempts.
+func (c *Client) readWithAttempts(ctx context.Context, s *coordinator.Session, id task.ID) (t Task, attempts []Attempt, err error) {
+	assignments, err := readRunning(ctx, s)
+	if err != nil {
+		return Task{}, nil, err
+	}
+	t, err = readTask(ctx, s, id, assignments[id])
+	if err == nil {
+		err = t.deriveWorkflowState(ctx, s, assignments)
+	}
+	if err == nil {
+		attempts, err = readAttempts(ctx, s, id)
+	}
+	if errors.Is(err, ErrNoTask) {
+		t, attempts, err = readFinished(ctx, s, id)
+	}
+	if err == nil && t.Spec.Array != nil && t.source == inTasks {
+		err = readElements(ctx, s, &t)
+	}
+	if err == nil {
+		c.newProgressCache().fillOne(ctx, assignments, &t)
+		err = t.readHook(ctx, s)
+	}
+	return t, attempts, err
 }
 
 // Specs returns the given tasks with their specs, in the order of ids, without reading their

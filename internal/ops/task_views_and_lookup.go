@@ -222,6 +222,15 @@ type CurrentRun struct {
 
 // Describe returns a task with its attempts. The error wraps [submit.ErrNoTask] if it does not exist.
 func (d Direct) Describe(ctx context.Context, id task.ID, with Lookups) (Details, error) {
+	v, err := d.describe(ctx, id, with)
+	hasAttempts := v.Spec.Array == nil && v.Spec.Workflow == nil
+	if err == nil && v.Group == GroupActive && hasAttempts && (v.Current == nil || v.Current.Number != v.Attempts+1) {
+		return d.describe(ctx, id, with) // The attempt ended between two reads.
+	}
+	return v, err
+}
+
+func (d Direct) describe(ctx context.Context, id task.ID, with Lookups) (Details, error) {
 	t, attempts, err := d.Task(ctx, id)
 	if err == nil && with.Retry && !t.Ended.IsZero() && t.State != string(task.StatusDone) {
 		t.RetriedAs, err = d.Client.Retry(ctx, id)
