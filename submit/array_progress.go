@@ -19,7 +19,8 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// Progress returns the state of every element.
+// Progress returns the state of every element. The error wraps [ErrNoTask] if the array has been
+// removed or has moved to the history, which does not keep the elements.
 func (a *Array) Progress(ctx context.Context) (*array.Progress, error) {
 	r := a.newReader()
 	err := a.withSession(ctx, func(s *coordinator.Session) error {
@@ -99,8 +100,9 @@ func (a *Array) newReader() *progressReader {
 // read returns the elements that have finished since the previous call.
 func (r *progressReader) read(ctx context.Context, s *coordinator.Session) (ended []array.Range, err error) {
 	type block struct {
-		data []byte
-		zxid int64
+		data    []byte
+		zxid    int64
+		missing bool
 	}
 	blocks := make([]block, len(r.zxids))
 	g, reading := errgroup.WithContext(ctx)
@@ -109,14 +111,15 @@ func (r *progressReader) read(ctx context.Context, s *coordinator.Session) (ende
 		g.Go(func() error {
 			path := array.BlockPath(r.a.id, k)
 			stat, exists, err := s.Exists(reading, path)
-			if err != nil || !exists || stat.Mzxid <= r.zxids[k] {
+			if blocks[k].missing = !exists; err != nil || !exists || stat.Mzxid <= r.zxids[k] {
 				return err
 			}
 			data, stat, err := s.Get(reading, path)
 			if errors.Is(err, coordinator.ErrNoNode) {
+				blocks[k].missing = true
 				return nil
 			}
-			blocks[k] = block{data, stat.Mzxid}
+			blocks[k] = block{data: data, zxid: stat.Mzxid}
 			return err
 		})
 	}
@@ -134,7 +137,29 @@ func (r *progressReader) read(ctx context.Context, s *coordinator.Session) (ende
 		r.zxids[k] = b.zxid
 		ended = append(ended, some...)
 	}
-	return ended, nil
+	// A block is missing until one of its elements changes, and after the array has been deleted.
+	if slices.ContainsFunc(blocks, func(b block) bool { return b.missing }) && r.progress.Counts().Left > 0 {
+		err = r.a.checkExists(ctx, s)
+	}
+	return ended, err
+}
+
+// checkExists returns [ErrNoTask] if the array is not in /tasks.
+func (a *Array) checkExists(ctx context.Context, s *coordinator.Session) error {
+	_, exists, err := s.Exists(ctx, task.Path(a.id))
+	if err == nil && !exists {
+		return ErrNoTask
+	}
+	return err
+}
+
+// readChild reads one of the array's znodes. It returns [ErrNoTask] if the array is not in /tasks.
+func (a *Array) readChild(ctx context.Context, s *coordinator.Session, path string) ([]byte, error) {
+	data, _, err := s.Get(ctx, path)
+	if errors.Is(err, coordinator.ErrNoNode) {
+		err = cmp.Or(a.checkExists(ctx, s), err)
+	}
+	return data, err
 }
 
 // load applies block k and returns the elements of that block that are newly finished.
@@ -336,7 +361,7 @@ func (a *Array) readResults(ctx context.Context) (*elementResults, error) {
 		g.SetLimit(readsInFlight)
 		for k := range r.packed {
 			g.Go(func() error {
-				data, _, err := s.Get(reading, array.ResultsPath(a.id, k))
+				data, err := a.readChild(reading, s, array.ResultsPath(a.id, k))
 				r.packed[k] = packedResults{k, math.MaxInt, data}
 				for position := range array.Results(data) {
 					r.packed[k].first = min(r.packed[k].first, position)

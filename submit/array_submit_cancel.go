@@ -286,7 +286,7 @@ func (a *Array) Again(ctx context.Context, some []array.Range) (task.Array, Elem
 // readValues reads block k of the array's values.
 func (a *Array) readValues(ctx context.Context, k int) (values []json.RawMessage, err error) {
 	err = a.withSession(ctx, func(s *coordinator.Session) error {
-		data, _, err := s.Get(ctx, array.ValuesPath(a.id, k))
+		data, err := a.readChild(ctx, s, array.ValuesPath(a.id, k))
 		if err == nil {
 			values, err = array.ParseValues(data)
 		}

@@ -104,7 +104,7 @@ func (a *Array) storedValues(ctx context.Context) ([][]byte, error) {
 	blocks := make([][]byte, len(a.Spec.Array.Values))
 	err := a.withSession(ctx, func(s *coordinator.Session) (err error) {
 		for k := 0; k < len(blocks) && err == nil; k++ {
-			blocks[k], _, err = s.Get(ctx, array.ValuesPath(a.id, k))
+			blocks[k], err = a.readChild(ctx, s, array.ValuesPath(a.id, k))
 		}
 		return err
 	})
