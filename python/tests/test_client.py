@@ -67,6 +67,21 @@ def test_progress(cluster, tmp_path):
     asyncio.run(main())
 
 
+def test_progress_is_followed_while_the_worker_is_unreachable(cluster, tmp_path, monkeypatch):
+    handle = tasks.block.submit(tmp_path)
+    errors, progress = [mw.APIError("connection refused", "worker_unreachable", 502)], type(handle).progress
+
+    def fail_once(self):
+        if errors:
+            raise errors.pop()
+        return progress(self)
+
+    monkeypatch.setattr(type(handle), "progress", fail_once)
+    assert next(handle.follow_progress(0.01)) == mw.Progress(0.5, "started")
+    (tmp_path / "go").touch()
+    assert (handle.result(), errors) == (1, [])
+
+
 def test_secrets_are_delivered_and_masked(cluster):
     cluster.request("PUT", "/v1/secrets/db", {"value": "hunter22"})
     handle = tasks.reveal.options(secrets={"PASSWORD": "db"}, env={"COLOR": "red"}).submit()

@@ -169,10 +169,19 @@ class Handle(Generic[R]):
         return Progress(report["part"], report.get("text", ""))
 
     def follow_progress(self, interval: float = 0.25) -> Generator[Progress, None, None]:
-        """Poll the progress every `interval` seconds, and yield each change until the task finishes."""
+        """Poll the progress every `interval` seconds, and yield each change until the task finishes.
+
+        Nothing is yielded while the task's worker is unreachable.
+        """
         last = None
         while not self.done():
-            if (progress := self.progress()) and progress != last:
+            try:
+                progress = self.progress()
+            except APIError as error:
+                if error.code != "worker_unreachable":  # If the worker has died, the task is reassigned.
+                    raise
+                progress = None
+            if progress and progress != last:
                 yield (last := progress)
             with lend_slot():
                 time.sleep(interval)
