@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/internal/audit"
+	"github.com/mwqueue/mw/internal/retries"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -352,22 +353,31 @@ type Span struct {
 // WaitElements blocks until the selected elements have finished. It passes each finished element to
 // the callback once.
 func (d Direct) WaitElements(ctx context.Context, s Selection, finished func([]Span) error) error {
-	errComplete, left := errors.New("all selected elements have finished"), Count(s.Ranges)
-	_, err := d.FollowElements(ctx, s, false, func(batch Selection) error {
+	return FollowSelected(ctx, d, s, func(batch Selection) error {
 		var spans []Span
 		for _, r := range batch.Ranges {
-			i, _ := slices.BinarySearchFunc(s.Ranges, r.First, func(w array.Range, first int) int { return w.Last - first })
-			for ; i < len(s.Ranges) && s.Ranges[i].First <= r.Last; i++ {
-				both := array.Range{First: max(r.First, s.Ranges[i].First), Last: min(r.Last, s.Ranges[i].Last)}
-				for state, n := range batch.progress.Letters(both).All() {
-					spans = append(spans, Span{array.Range{First: both.First, Last: both.First + n - 1}, state.Status()})
-					both.First += n
-					left -= n
-				}
+			for state, n := range batch.progress.Letters(r).All() {
+				spans = append(spans, Span{array.Range{First: r.First, Last: r.First + n - 1}, state.Status()})
+				r.First += n
 			}
 		}
-		if err := finished(spans); err != nil || left > 0 {
-			return err
+		return finished(spans)
+	})
+}
+
+// FollowSelected is like [Direct.FollowElements], but passes only the selected elements to the
+// callback, and returns as soon as these elements have finished.
+func FollowSelected(ctx context.Context, q Arrays, s Selection, finished func(Selection) error) error {
+	errComplete, left := errors.New("all selected elements have finished"), Count(s.Ranges)
+	_, err := q.FollowElements(ctx, s, false, func(batch Selection) error {
+		batch.Ranges = retries.Intersect(batch.Ranges, s.Ranges)
+		if len(batch.Ranges) > 0 {
+			if err := finished(batch); err != nil {
+				return err
+			}
+		}
+		if left -= Count(batch.Ranges); left > 0 {
+			return nil
 		}
 		return errComplete
 	})

@@ -52,8 +52,8 @@ type Recorder func(e ops.ElementOutput, print PrintFunc) error
 // output was complete.
 type PrintFunc func(stdout, stderr io.Writer) (complete bool, err error)
 
-// Follow prints each element's output as the element finishes, and returns when the array has
-// finished.
+// Follow prints the output of every element of the array as the element finishes, and returns when
+// the array has finished.
 func (p *ElementPrinter) Follow(ctx context.Context) (submit.Result, error) {
 	r, err := p.Client.FollowElements(ctx, p.Elements, p.Ordered, func(finished ops.Selection) error {
 		p.Elements = finished
@@ -62,14 +62,33 @@ func (p *ElementPrinter) Follow(ctx context.Context) (submit.Result, error) {
 	if err != nil {
 		return r, err
 	}
+	return r, p.retryMissing(ctx)
+}
+
+// FollowSelected is like Follow, but prints and waits for only the selected elements. It prints
+// them in completion order.
+func (p *ElementPrinter) FollowSelected(ctx context.Context) error {
+	err := ops.FollowSelected(ctx, p.Client, p.Elements, func(finished ops.Selection) error {
+		p.Elements = finished
+		return p.Print(ctx)
+	})
+	if err != nil {
+		return err
+	}
+	return p.retryMissing(ctx)
+}
+
+// retryMissing fetches missing outputs until missingOutputTimeout passes without progress, and then
+// calls ReportMissing.
+func (p *ElementPrinter) retryMissing(ctx context.Context) error {
 	for until := time.Now().Add(missingOutputTimeout); len(p.missing) > 0 && time.Now().Before(until); {
 		if !interrupt.Sleep(ctx, time.Second) {
-			return r, context.Cause(ctx)
+			return context.Cause(ctx)
 		}
 		before := ops.Count(p.missing)
 		p.Elements.Ranges, p.missing = ops.MergeRanges(p.missing), nil
 		if err := p.Print(ctx); err != nil {
-			return r, err
+			return err
 		}
 		// Some outputs arrived, so restart the timeout. A slow reader of stdout may have used it
 		// up.
@@ -77,7 +96,7 @@ func (p *ElementPrinter) Follow(ctx context.Context) (submit.Result, error) {
 			until = time.Now().Add(missingOutputTimeout)
 		}
 	}
-	return r, p.ReportMissing()
+	return p.ReportMissing()
 }
 
 // ReportMissing prints the number of lost or incomplete outputs, and returns [ErrIncomplete] if

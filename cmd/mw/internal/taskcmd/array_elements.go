@@ -81,12 +81,17 @@ func forElements(c *cli.Context, do func(elementSelection) error) error {
 	return cmdline.Exit(code)
 }
 
-// logs prints the output of the selected elements, in element order.
+// printer returns the printer of "mw logs" for the selected elements.
+func (e elementSelection) printer(c *cli.Context, out *logOutput) *foreground.ElementPrinter {
+	return &foreground.ElementPrinter{Client: e.client, Elements: e.Selection, Named: foreground.MaxNamed + 1, Tag: c.Bool("tag"), Stdout: &out.stdout, Stderr: &out.stderr}
+}
+
+// logs prints the output of the selected elements, in element order. With --follow, it prints them
+// in completion order.
 func (e elementSelection) logs(c *cli.Context, out *logOutput) error {
-	p := foreground.ElementPrinter{Client: e.client, Elements: e.Selection, Named: foreground.MaxNamed + 1, Tag: c.Bool("tag"), Stdout: &out.stdout, Stderr: &out.stderr}
+	p := e.printer(c, out)
 	if c.Bool("follow") {
-		_, err := p.Follow(c.Context)
-		return err
+		return p.FollowSelected(c.Context)
 	}
 	if err := p.Print(c.Context); err != nil {
 		return err

@@ -93,9 +93,13 @@ Examples:
 }
 
 func showLogs(c *cli.Context, client ops.Queue, id task.ID, out *logOutput) error {
-	if s, err := client.Select(c.Context, id); err == nil {
+	switch s, err := client.Select(c.Context, id); {
+	case err == nil && c.Bool("follow"): // Wait for the array itself, which finishes after its elements.
+		_, err := elementSelection{s, client}.printer(c, out).Follow(c.Context)
+		return err
+	case err == nil:
 		return elementSelection{s, client}.logs(c, out)
-	} else if !errors.Is(err, submit.ErrNoArray) && !errors.Is(err, submit.ErrNoTask) {
+	case !errors.Is(err, submit.ErrNoArray) && !errors.Is(err, submit.ErrNoTask):
 		return err
 	}
 	if handled, err := showManagedLogs(c, client, id, out); handled || err != nil {

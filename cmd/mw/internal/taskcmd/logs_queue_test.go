@@ -1,0 +1,70 @@
+package taskcmd
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+	"github.com/urfave/cli/v2"
+)
+
+const loggedTask task.ID = "task-0000000042"
+
+// runLogs calls the show function as "mw logs" does with one boolean flag, and returns stdout.
+func runLogs(t *testing.T, flagName string, show func(*cli.Context, *logOutput) error) string {
+	t.Helper()
+	var stdout strings.Builder
+	flags := flag.NewFlagSet("logs", flag.ContinueOnError)
+	flags.Bool(flagName, true, "")
+	c := cli.NewContext(&cli.App{Writer: &stdout}, flags, nil)
+	c.Context = t.Context()
+	if err := printLogs(c, func(out *logOutput) error { return show(c, out) }); err != nil {
+		t.Errorf("mw logs --%s: %v", flagName, err)
+	}
+	return stdout.String()
+}
+
+// An arrayQueue holds an array whose elements finish in batches. Each element prints its position.
+type arrayQueue struct {
+	ops.Queue
+	batches []array.Range // the batches that have not finished
+}
+
+func (q *arrayQueue) FollowElements(_ context.Context, s ops.Selection, _ bool, finished func(ops.Selection) error) (submit.Result, error) {
+	for len(q.batches) > 0 {
+		s.Ranges, q.batches = q.batches[:1], q.batches[1:]
+		if err := finished(s); err != nil {
+			return submit.Result{}, err
+		}
+	}
+	return submit.Result{Status: task.StatusDone}, nil
+}
+
+func (q *arrayQueue) ElementOutputs(_ context.Context, s ops.Selection, read func(ops.ElementOutput, io.Reader, io.Reader) error) ([]array.Range, error) {
+	for _, r := range s.Ranges {
+		for position := r.First; position <= r.Last; position++ {
+			if err := read(ops.ElementOutput{}, strings.NewReader(fmt.Sprintln(position)), strings.NewReader("")); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return nil, nil
+}
+
+func TestLogsFollowsOnlySelectedElements(t *testing.T) {
+	q := &arrayQueue{batches: []array.Range{{First: 0, Last: 1}, {First: 6, Last: 8}, {First: 2, Last: 5}, {First: 9, Last: 9}}}
+	selected := ops.Selection{Ref: ops.Ref{ID: loggedTask}, Ranges: []array.Range{{First: 3, Last: 4}, {First: 7, Last: 7}}}
+	if got, want := runLogs(t, "follow", elementSelection{selected, q}.logs), "7\n3\n4\n"; got != want {
+		t.Errorf("stdout = %q, want %q", got, want)
+	}
+	if len(q.batches) == 0 {
+		t.Error("mw logs waited for an element that was not selected")
+	}
+}
