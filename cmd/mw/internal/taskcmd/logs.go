@@ -93,6 +93,10 @@ Examples:
 }
 
 func showLogs(c *cli.Context, client ops.Queue, id task.ID, out *logOutput) error {
+	// A fan-out can become an array at any time, so Select must come after showManagedLogs.
+	if handled, err := showManagedLogs(c, client, id, out); handled || err != nil {
+		return err
+	}
 	switch s, err := client.Select(c.Context, id); {
 	case err == nil && c.Bool("follow"): // Wait for the array itself, which finishes after its elements.
 		_, err := elementSelection{s, client}.printer(c, out).Follow(c.Context)
@@ -100,9 +104,6 @@ func showLogs(c *cli.Context, client ops.Queue, id task.ID, out *logOutput) erro
 	case err == nil:
 		return elementSelection{s, client}.logs(c, out)
 	case !errors.Is(err, submit.ErrNoArray) && !errors.Is(err, submit.ErrNoTask):
-		return err
-	}
-	if handled, err := showManagedLogs(c, client, id, out); handled || err != nil {
 		return err
 	}
 	if c.Bool("tag") {

@@ -68,3 +68,51 @@ func TestLogsFollowsOnlySelectedElements(t *testing.T) {
 		t.Error("mw logs waited for an element that was not selected")
 	}
 }
+
+// A fanOutQueue holds a fan-out that the master expands just before the first Lookup.
+type fanOutQueue struct {
+	arrayQueue
+	expanded bool
+}
+
+func (q *fanOutQueue) Lookup(context.Context, []task.ID) ([]ops.Task, error) {
+	q.expanded = true
+	return []ops.Task{{Spec: task.Spec{Array: &task.Array{Count: 2}}}}, nil
+}
+
+func (q *fanOutQueue) Select(_ context.Context, id task.ID, _ ...array.Selection) (ops.Selection, error) {
+	if !q.expanded {
+		return ops.Selection{}, submit.ErrNoArray
+	}
+	return ops.Selection{Ref: ops.Ref{ID: id}, Ranges: q.batches}, nil
+}
+
+func (q *fanOutQueue) Result(context.Context, ops.Ref) (submit.Result, error) {
+	return submit.Result{Status: task.StatusDone}, nil
+}
+
+func (q *fanOutQueue) Output(context.Context, ops.Ref, submit.Result, submit.Stream, io.Writer) error {
+	return nil // An array has no output of its own.
+}
+
+func TestLogsFollowsFanOutThatExpandsBetweenReads(t *testing.T) {
+	q := &fanOutQueue{arrayQueue: arrayQueue{batches: []array.Range{{First: 0, Last: 1}}}}
+	got := runLogs(t, "follow", func(c *cli.Context, out *logOutput) error { return showLogs(c, q, loggedTask, out) })
+	if want := "0\n1\n"; got != want {
+		t.Errorf("stdout = %q, want %q", got, want)
+	}
+}
+
+// A historyQueue holds an array in the history, which Lookup finds but Select does not.
+type historyQueue struct{ fanOutQueue }
+
+func (q *historyQueue) Select(context.Context, task.ID, ...array.Selection) (ops.Selection, error) {
+	return ops.Selection{}, submit.ErrNoTask
+}
+
+func TestLogsReturnsForArrayInHistory(t *testing.T) {
+	got := runLogs(t, "follow", func(c *cli.Context, out *logOutput) error { return showLogs(c, &historyQueue{}, loggedTask, out) })
+	if got != "" {
+		t.Errorf("stdout = %q, want none", got)
+	}
+}

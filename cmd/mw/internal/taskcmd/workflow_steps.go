@@ -122,10 +122,10 @@ func stepDetails(s ops.Step) string {
 // steps or a fan-out's elements.
 const stepPollInterval = 250 * time.Millisecond
 
-// showManagedLogs prints the output of a workflow or of a fan-out that has no elements yet. It returns
-// false for any other task.
+// showManagedLogs prints the output of a workflow, and returns false for any other task. With --follow,
+// it first waits until the master has created a workflow's steps or a fan-out's elements.
 func showManagedLogs(c *cli.Context, client ops.Queue, id task.ID, out *logOutput) (handled bool, err error) {
-	for waited := false; ; waited = true {
+	for {
 		found, err := client.Lookup(c.Context, []task.ID{id})
 		if err != nil || len(found) == 0 {
 			return false, err
@@ -137,8 +137,6 @@ func showManagedLogs(c *cli.Context, client ops.Queue, id task.ID, out *logOutpu
 			return true, err
 		case len(steps) > 0:
 			return true, showStepLogs(c, client, steps, out)
-		case t.Spec.Array != nil && waited:
-			return true, showLogs(c, client, id, out)
 		case t.Spec.Workflow != nil && t.Group == ops.GroupDone:
 			return true, fmt.Errorf("the history has not kept the list of steps of %s: %w", id, submit.ErrNoTask)
 		case t.Spec.Workflow == nil && !t.Spec.AwaitsItems() || !t.Ended.IsZero() || !c.Bool("follow"):
