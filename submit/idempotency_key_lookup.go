@@ -217,7 +217,7 @@ func (f *searchResult) readTasks(ctx context.Context, s *coordinator.Session, id
 	g.SetLimit(readsInFlight)
 	for _, id := range ids {
 		g.Go(func() error {
-			data, _, err := s.Get(ctx, task.Path(id))
+			data, stat, err := s.Get(ctx, task.Path(id))
 			if errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNoAuth) {
 				return nil // the task was deleted, or is unreadable, in which case this client did not submit it
 			}
@@ -229,6 +229,8 @@ func (f *searchResult) readTasks(ctx context.Context, s *coordinator.Session, id
 			hasKey := err == nil && slices.Contains(keys, spec.Key)
 			if hasKey {
 				t.spec = task.DigestSpec(data)
+			}
+			if hasKey && stat.NumChildren > 0 { // a task without children has no status
 				if t.expires, err = readKeyExpiry(ctx, s, id, spec); err != nil {
 					return err
 				}
@@ -248,16 +250,27 @@ func (f *searchResult) readTasks(ctx context.Context, s *coordinator.Session, id
 }
 
 // readKeyExpiry returns the expiry time of a task's idempotency key, or the zero time if no expiry
-// is set yet. The task must be in /tasks.
+// is set yet. The spec must have been read from /tasks.
 func readKeyExpiry(ctx context.Context, s *coordinator.Session, id task.ID, spec task.Spec) (time.Time, error) {
 	if _, ok := spec.KeyFree(time.Time{}); !ok {
 		return time.Time{}, nil
 	}
 	status, ended, err := s.Exists(ctx, task.StatusPath(id))
-	if err != nil || !ended {
+	if err != nil {
 		return time.Time{}, err
 	}
-	return keyExpiry(spec, status.Ctime), nil
+	if ended {
+		return keyExpiry(spec, status.Ctime), nil
+	}
+	// The status is also missing if the task has left /tasks since its spec was read.
+	if _, unfinished, err := s.Exists(ctx, task.Path(id)); err != nil || unfinished {
+		return time.Time{}, err
+	}
+	f, err := findFinished(ctx, s, id)
+	if errors.Is(err, ErrNoTask) { // the task was deleted, which frees its key
+		return time.Unix(0, 0), nil
+	}
+	return keyExpiry(spec, f.Ended), err
 }
 
 // keyExpiry returns when the key of a finished task expires. The zero time means that the key lasts
