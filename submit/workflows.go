@@ -47,17 +47,16 @@ func (c *Client) SubmitWorkflow(ctx context.Context, spec task.Spec, reused ...t
 	if err != nil {
 		return nil, nil, err
 	}
-	t.start, err = t.submitStart(ctx, stored)
+	if spec.Unique && spec.Debounce == nil {
+		t.start, err = t.submitOrJoin(ctx, stored)
+	} else {
+		t.start, err = t.submitStart(ctx, stored)
+	}
 	used, isUsed := errors.AsType[*KeyUsedError](err)
 	switch {
 	case needsNoObject(spec) && (errors.Is(err, ErrNotUnderstood) || isUsed && c.isStartRequest(ctx, used.Task)):
 		steps, err = c.SubmitTogether(ctx, t.key, t.members)
 		return nil, steps, err
-	case isUsed && spec.Unique && spec.Debounce == nil:
-		if _, unfinished := c.Handle(used.Task).Result(ctx); errors.Is(unfinished, ErrNotEnded) {
-			return &Handle{c: c, id: used.Task, joined: true}, nil, nil
-		}
-		return nil, nil, err
 	case err != nil:
 		return nil, nil, err
 	case t.start.joined && spec.Unique:
@@ -67,6 +66,27 @@ func (c *Client) SubmitWorkflow(ctx context.Context, spec task.Spec, reused ...t
 		return nil, nil, err
 	}
 	return t.start, t.handles, nil
+}
+
+// submitOrJoin is like submitStart for a workflow with a unique key. If an unfinished task holds the
+// key, submitOrJoin returns that task, even if its spec differs.
+func (t *groupSubmit) submitOrJoin(ctx context.Context, spec task.Spec) (*Handle, error) {
+	var finished task.ID
+	for {
+		h, err := t.submitStart(ctx, spec)
+		used, isUsed := errors.AsType[*KeyUsedError](err)
+		if !isUsed || used.Task == finished { // a finished task keeps a key that is not unique
+			return h, err
+		}
+		holder := &Handle{c: t.c, id: used.Task, joined: true}
+		switch _, err := holder.Result(ctx); {
+		case errors.Is(err, ErrNotEnded):
+			return holder, nil
+		case err != nil && !errors.Is(err, ErrNoTask):
+			return nil, err
+		}
+		finished = used.Task // the holder may have finished after the lookup, and freed the key
+	}
 }
 
 // membersOf converts a plan to the members of an atomic group.
