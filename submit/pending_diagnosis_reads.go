@@ -49,6 +49,15 @@ type Outlook struct {
 // Outlook returns the scheduling diagnosis for a task. The error wraps [ErrNoTask] if the task does
 // not exist.
 func (c *Client) Outlook(ctx context.Context, id task.ID) (Outlook, error) {
+	o, err := c.readOutlook(ctx, id)
+	if err == nil && o.waits() && o.isOnWorker() { // the task may have been assigned between the reads
+		return c.readOutlook(ctx, id)
+	}
+	return o, err
+}
+
+// readOutlook reads a task, and then the cluster state for its diagnosis.
+func (c *Client) readOutlook(ctx context.Context, id task.ID) (Outlook, error) {
 	t, _, err := c.Task(ctx, id)
 	if err != nil {
 		return Outlook{}, err
@@ -74,6 +83,15 @@ func (c *Client) Outlook(ctx context.Context, id task.ID) (Outlook, error) {
 		return Outlook{}, fmt.Errorf("submit: find out why %s is waiting: %w", id, err)
 	}
 	return o, nil
+}
+
+// isOnWorker reports whether the task is among the assignments in o.Workers. For a task that was read
+// as waiting, this means that it was assigned afterwards, or that it is a multi-node task whose
+// previous attempt is still stopping.
+func (o *Outlook) isOnWorker() bool {
+	return slices.ContainsFunc(o.Workers, func(w Worker) bool {
+		return slices.ContainsFunc(w.Assigned, func(id task.ID) bool { return taskOf(id) == o.Task.ID })
+	})
 }
 
 // readPosition asks the master for a waiting task's queue position and any reservation that blocks
@@ -210,6 +228,14 @@ func (c *Client) WaitsFor(ctx context.Context, ids ...task.ID) (Reason, error) {
 			if o.Workers == nil {
 				if err := o.readCluster(ctx, s); err != nil {
 					return err
+				}
+			}
+			if o.isOnWorker() {
+				if assignments, err = readAssignments(ctx, s); err != nil {
+					return err
+				}
+				if o.Task.Spec.Nodes <= 1 || assignments[id].instance != "" {
+					continue
 				}
 			}
 			if err := cmp.Or(c.master.readQueue(ctx, s, &o), c.master.readLimitsOf(ctx, s, &o), o.readDependencies(ctx, s, &c.index.retries), o.readWorkflow(ctx, s, &c.index.retries), o.readDeclines(ctx, s)); err != nil {

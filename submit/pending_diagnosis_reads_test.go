@@ -1,11 +1,16 @@
 package submit_test
 
 import (
+	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/gang"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 )
 
 // The test removes a waiting task's pending reasons one by one until the task is assigned.
@@ -117,4 +122,60 @@ func TestWaitsForBoundsItsReads(t *testing.T) {
 		more = append(more, assign((1000 + n).TaskID()))
 	}
 	check("too many assigned tasks to read", more, submit.NoObstacle)
+}
+
+// A task is read as waiting, and then appears among the workers' assignments. It must not be reported
+// as waiting for its own slot.
+func TestDiagnosisOfTaskThatIsAssignedBetweenReads(t *testing.T) {
+	const w1, w2 = "w1-0a0a0a0a", "w2-0b0b0b0b"
+	const id = task.ID("task-0000000000")
+	first, second := task.AssignmentPath(w1, id), task.AssignmentPath(w2, id)+gang.Suffix
+	elements := task.AssignmentsPath(w1) + "/" + array.Unit{Range: array.Range{Last: 1}}.Name()
+	tests := []struct {
+		name     string
+		spec     task.Spec
+		assigned []string
+		want     string
+	}{
+		{name: "one node", assigned: []string{first}},
+		{name: "array", spec: task.Spec{Array: &task.Array{Count: 2}}, assigned: []string{elements}},
+		{name: "two nodes", spec: task.Spec{Nodes: 2}, assigned: []string{first, second}},
+		{name: "previous attempt", spec: task.Spec{Nodes: 2}, assigned: []string{second}, want: "waits until its previous attempt has stopped on all workers"},
+	}
+	methods := map[string]func(*testing.T, *submit.Client) (string, error){
+		"Outlook": func(t *testing.T, c *submit.Client) (string, error) {
+			o, err := c.Outlook(t.Context(), id)
+			var texts []string
+			for _, r := range o.Reasons(time.Now()) {
+				texts = append(texts, r.Text)
+			}
+			return strings.Join(texts, "; "), err
+		},
+		"WaitsFor": func(t *testing.T, c *submit.Client) (string, error) {
+			r, err := c.WaitsFor(t.Context(), id)
+			return r.Text, err
+		},
+	}
+	for _, tt := range tests {
+		for method, reason := range methods {
+			t.Run(tt.name+"/"+method, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					q, spec := newRacingQueue(t), tt.spec
+					spec.Shell = "true"
+					q.commit(coordinator.CreateOp(task.Path(id), spec.Encode(), coordinator.Persistent))
+					for _, instance := range []string{w1, w2}[:max(1, spec.Nodes)] {
+						q.addWorker(instance, task.Registration{Slots: 1, Knows: task.Words()}, refusingEndpoint)
+					}
+					q.before(task.MasterPath, func() {
+						for _, path := range tt.assigned {
+							q.commit(coordinator.CreateOp(path, nil, coordinator.Persistent))
+						}
+					})
+					if got, err := reason(t, q.c); err != nil || got != tt.want {
+						t.Errorf("reason = %q (%v), want %q", got, err, tt.want)
+					}
+				})
+			})
+		}
+	}
 }

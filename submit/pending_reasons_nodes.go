@@ -15,7 +15,7 @@ func (o *Outlook) multiNodeReasons(workers []Worker, sick []Reason) (unfit, full
 	}
 	busy := slices.DeleteFunc(workers, func(w Worker) bool { return len(o.shortfall(w)) == 0 })
 	switch free := suitable - len(busy); {
-	case slices.ContainsFunc(o.Workers, func(w Worker) bool { return slices.Contains(w.Assigned, o.Task.ID) }):
+	case o.isOnWorker():
 		return nil, []Reason{{Obstacle: InUse, Text: "waits until its previous attempt has stopped on all workers"}}
 	case free < nodes:
 		text := fmt.Sprintf("waits for %d workers at the same time: %s free", nodes, countWithVerb(free))
