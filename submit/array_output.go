@@ -177,8 +177,14 @@ func (a *skipReader) Read(p []byte) (int, error) {
 	return a.rest.Read(p)
 }
 
+// A directorySource is the worker that is queried for the contents of an output directory.
+type directorySource struct {
+	outputSource
+	fallbacks []outputSource // the other workers that share the directory
+}
+
 // outputSources returns the workers that may hold outputs of the array, one per output directory.
-func (a *Array) outputSources(ctx context.Context) (all []outputSource, err error) {
+func (a *Array) outputSources(ctx context.Context) (all []directorySource, err error) {
 	err = a.withSession(ctx, func(s *coordinator.Session) error {
 		instances, err := children(ctx, s, task.WorkersPath)
 		if err != nil {
@@ -201,11 +207,17 @@ func (a *Array) outputSources(ctx context.Context) (all []outputSource, err erro
 			return err
 		}
 		all = nil
-		stores := make(map[string]bool)
+		stores := make(map[string]int) // each output directory's index in all
 		for i, w := range workers {
-			if at := output.PlaceOf(w); at.Serves() && !stores[w.Store] && !a.isUnreachable(instances[i]) {
-				all = append(all, outputSource{instances[i], at})
-				stores[w.Store] = w.Store != ""
+			source := outputSource{instances[i], output.PlaceOf(w)}
+			if !source.Serves() || a.isUnreachable(source.instance) {
+				continue
+			}
+			if k, shared := stores[w.Store]; shared && w.Store != "" {
+				all[k].fallbacks = append(all[k].fallbacks, source)
+			} else {
+				stores[w.Store] = len(all)
+				all = append(all, directorySource{outputSource: source})
 			}
 		}
 		return nil
@@ -240,17 +252,15 @@ func (a *Array) markUnreachable(instance string) {
 
 // openStreams requests path from the workers concurrently. The caller must close the body of each
 // stream.
-func (a *Array) openStreams(ctx context.Context, sources []outputSource, path string) (streams []*elementStream, err error) {
+func (a *Array) openStreams(ctx context.Context, sources []directorySource, path string) (streams []*elementStream, err error) {
 	answers := make([]*http.Response, len(sources))
+	places := make([]output.Place, len(sources))
 	errs := make([]error, len(sources))
 	var queries errgroup.Group
 	queries.SetLimit(readsInFlight)
-	for i, at := range sources {
+	for i, source := range sources {
 		queries.Go(func() error {
-			answers[i], errs[i] = a.c.outputs.Ask(ctx, at.Place, http.MethodGet, path, 0)
-			if errs[i] != nil {
-				a.markUnreachable(at.instance)
-			}
+			answers[i], places[i], errs[i] = a.queryDirectory(ctx, source, path)
 			return nil
 		})
 	}
@@ -259,15 +269,32 @@ func (a *Array) openStreams(ctx context.Context, sources []outputSource, path st
 		switch {
 		case answer == nil:
 		case answer.StatusCode == http.StatusOK:
-			streams = append(streams, &elementStream{at: sources[i].Place, body: answer.Body, in: bufio.NewReaderSize(answer.Body, 64<<10)})
+			streams = append(streams, &elementStream{at: places[i], body: answer.Body, in: bufio.NewReaderSize(answer.Body, 64<<10)})
 		default:
 			answer.Body.Close()
 			if answer.StatusCode != http.StatusNotFound { // 404 means that the worker has no output of this array
-				errs[i] = fmt.Errorf("submit: outputs of %s: worker at %s: %s", a.id, sources[i].Place, answer.Status)
+				errs[i] = fmt.Errorf("submit: outputs of %s: worker at %s: %s", a.id, places[i], answer.Status)
 			}
 		}
 	}
 	return streams, errors.Join(errs...)
+}
+
+// queryDirectory requests path from the first worker of an output directory that has not exited, and
+// returns the response and that worker's endpoint. If all workers have exited since they were listed,
+// it returns no response and no error.
+func (a *Array) queryDirectory(ctx context.Context, source directorySource, path string) (*http.Response, output.Place, error) {
+	for _, at := range append([]outputSource{source.outputSource}, source.fallbacks...) {
+		resp, err := a.c.outputs.Ask(ctx, at.Place, http.MethodGet, path, 0)
+		if err == nil {
+			return resp, at.Place, nil
+		}
+		if !a.c.workerHasExited(ctx, at.instance) {
+			a.markUnreachable(at.instance)
+			return nil, at.Place, err
+		}
+	}
+	return nil, output.Place{}, nil
 }
 
 // maxElementLine is the maximum length of the JSON line that precedes an element's outputs.

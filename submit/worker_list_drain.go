@@ -131,6 +131,19 @@ func readWorker(ctx context.Context, s *coordinator.Session, instance string) (W
 	return w, err
 }
 
+// workerHasExited reports whether a worker instance's registration is gone. It returns false if the
+// registration cannot be checked.
+func (c *Client) workerHasExited(ctx context.Context, instance string) bool {
+	var registered bool
+	err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
+		if err = s.Sync(ctx, task.WorkersPath); err == nil { // a lagging server may still have the registration
+			_, registered, err = s.Exists(ctx, task.WorkerPath(instance))
+		}
+		return err
+	})
+	return err == nil && !registered
+}
+
 // children lists a znode's children. A missing znode has no children.
 func children(ctx context.Context, s *coordinator.Session, path string) ([]string, error) {
 	names, _, err := s.Children(ctx, path)
