@@ -407,7 +407,7 @@ func newAnswer(r machine.Report, began time.Time, err error) Answer {
 }
 
 // AskWorkers fetches the machine reports of all registered workers, keyed by instance. It waits at
-// most six seconds for the workers.
+// most six seconds for the workers, and omits workers that exit before they respond.
 func (c *Client) AskWorkers(ctx context.Context) (map[string]Answer, error) {
 	places := make(map[string]output.Place)
 	err := c.withSession(ctx, func(s *coordinator.Session) error {
@@ -443,6 +443,8 @@ func (c *Client) AskWorkers(ctx context.Context) (map[string]Answer, error) {
 			a := c.askWorker(queryCtx, at)
 			if a.Err != nil && queryCtx.Err() != nil {
 				a.Err = ErrNotAsked
+			} else if a.Err != nil && c.workerHasExited(queryCtx, instance) {
+				return nil
 			}
 			mu.Lock()
 			defer mu.Unlock()

@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/http"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -53,4 +54,24 @@ func TestAskWorkersReturnsMachineReports(t *testing.T) {
 	if a := answers["w3"]; a.Err == nil {
 		t.Errorf("w3 has no address: got %+v, want an error", a)
 	}
+}
+
+// A worker that exits after the client has listed it must not be reported as unreachable.
+func TestAskWorkersOmitsWorkerThatExits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const exits, blocked = "w1-0a0a0a0a", "w2-0b0b0b0b"
+		q := newRacingQueue(t)
+		q.addWorker(exits, task.Registration{}, q.exitingEndpoint(exits))
+		q.addWorker(blocked, task.Registration{}, refusingEndpoint)
+		answers, err := q.c.AskWorkers(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if a, found := answers[exits]; found {
+			t.Errorf("the worker that exited has an answer with the error %v", a.Err)
+		}
+		if answers[blocked].Err == nil {
+			t.Error("the unreachable worker has no error")
+		}
+	})
 }
