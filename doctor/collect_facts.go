@@ -127,8 +127,19 @@ func (q *Queue) collectMaster(ctx context.Context, s *coordinator.Session, clien
 	}
 	q.Term = task.ParseTerm(data)
 	q.Term.Direct = task.Direct{} // the Direct field contains a secret
-	q.Master = client.AskMaster(ctx)
-	return nil
+	if q.Master = client.AskMaster(ctx); q.Master.Err == nil {
+		return nil
+	}
+	// A failover also makes the query fail. In that case, collect the facts about the new master.
+	if err := s.Sync(ctx, task.MasterPath); err != nil {
+		return err
+	}
+	now, leads, err := s.Exists(ctx, task.MasterPath)
+	if err != nil || leads && now.Czxid == master.Czxid {
+		return err
+	}
+	q.Leads, q.Term, q.Master = false, task.Term{}, submit.Answer{}
+	return q.collectMaster(ctx, s, client)
 }
 
 func (q *Queue) collectWorkers(ctx context.Context, s *coordinator.Session, client *submit.Client) error {
