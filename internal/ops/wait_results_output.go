@@ -59,7 +59,8 @@ func (d Direct) Output(ctx context.Context, ref Ref, r submit.Result, stream sub
 	return d.handle(ref).Output(ctx, r, stream, w)
 }
 
-// Peek writes the output that an unfinished task has produced so far.
+// Peek writes the output that the running attempt has produced so far. It returns false if no
+// attempt is running. Use [LatestOutput] to read an attempt that may have finished.
 func (d Direct) Peek(ctx context.Context, id task.ID, stream submit.Stream, w io.Writer) (started bool, err error) {
 	return d.Handle(id).Peek(ctx, stream, w)
 }
@@ -78,4 +79,50 @@ func (d Direct) Files(ctx context.Context, r submit.Result, list func(submit.Fil
 // See [submit.Handle.SaveFiles].
 func (d Direct) SaveFiles(ctx context.Context, r submit.Result, dir string, overwrite bool, saved func(submit.File, error)) error {
 	return d.Handle(r.ID).SaveFiles(ctx, r, dir, overwrite, saved)
+}
+
+// A LatestOutput reads the output of a task's running attempt. If no attempt is running, it falls back
+// to the last finished attempt, and uses that attempt for all further streams.
+type LatestOutput struct {
+	Queue Queue
+	ID    task.ID
+
+	// OnFallback, if set, is called once, before the output of a finished attempt is written.
+	OnFallback func(Task, Run)
+
+	finished int // the number of the attempt that the fallback chose, or 0
+}
+
+// Copy writes one stream to w. It returns false if the task has neither a running nor a finished attempt.
+func (o *LatestOutput) Copy(ctx context.Context, stream submit.Stream, w io.Writer) (started bool, err error) {
+	out := &resumingWriter{w: w}
+	if o.finished == 0 {
+		if running, err := o.Queue.Peek(ctx, o.ID, stream, out); running || err != nil {
+			return running, err
+		}
+		t, err := o.Queue.Describe(ctx, o.ID, Lookups{})
+		if err != nil || len(t.Runs) == 0 {
+			return false, err
+		}
+		last := t.Runs[len(t.Runs)-1]
+		if o.finished = last.Number; o.OnFallback != nil {
+			o.OnFallback(t.Task, last)
+		}
+		out.skip = out.written // The attempt may have ended after Peek wrote a part of the stream.
+	}
+	return true, o.Queue.AttemptOutput(ctx, o.ID, o.finished, stream, out)
+}
+
+// A resumingWriter counts the bytes that it forwards, so that a second transfer can skip them.
+type resumingWriter struct {
+	w             io.Writer
+	written, skip int64
+}
+
+func (r *resumingWriter) Write(p []byte) (int, error) {
+	skipped := min(r.skip, int64(len(p)))
+	r.skip -= skipped
+	n, err := r.w.Write(p[skipped:])
+	r.written += int64(n)
+	return int(skipped) + n, err
 }

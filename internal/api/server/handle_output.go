@@ -54,7 +54,8 @@ func (c *call) copyOutput(ctx context.Context, in api.OutputQuery, w io.Writer) 
 	case err == nil && (in.Attempt == 0 || in.Attempt == r.Attempts):
 		return r.Attempts > 0, c.queue.Output(ctx, in.Ref(), r, stream, w)
 	case in.Attempt == 0:
-		return c.queue.Peek(ctx, in.ID, stream, w)
+		latest := ops.LatestOutput{Queue: c.queue, ID: in.ID}
+		return latest.Copy(ctx, stream, w)
 	}
 	return true, c.queue.AttemptOutput(ctx, in.ID, in.Attempt, stream, w)
 }

@@ -120,16 +120,7 @@ func showLogs(c *cli.Context, client ops.Queue, id task.ID, out *logOutput) erro
 	case !errors.Is(err, submit.ErrNotEnded):
 		return err
 	case !c.Bool("follow"):
-		started := false
-		err := out.copy(c.Context, func(ctx context.Context, stream submit.Stream, w io.Writer) error {
-			found, err := client.Peek(ctx, id, stream, w)
-			started = started || found
-			return err
-		})
-		if err == nil && !started {
-			return showLastFinishedAttempt(c.Context, client, id, out)
-		}
-		return err
+		return showLatestAttempt(c.Context, client, id, out)
 	}
 	follow := func(stdout, stderr io.Writer) error {
 		_, err := client.Follow(c.Context, ref, submit.Follower{Stdout: stdout, Stderr: stderr, Unreachable: foreground.WarnUnreachable, Attempt: func(n int, worker string) {
@@ -143,23 +134,25 @@ func showLogs(c *cli.Context, client ops.Queue, id task.ID, out *logOutput) erro
 	return follow(&out.stdout, &out.stderr)
 }
 
-// showLastFinishedAttempt prints the output of an unfinished task that is not running, such as a
-// task that is backing off before a retry.
-func showLastFinishedAttempt(ctx context.Context, client ops.Queue, id task.ID, out *logOutput) error {
-	t, err := client.Describe(ctx, id, ops.Lookups{})
-	if err != nil {
+// showLatestAttempt prints the output of the running attempt. If no attempt is running, it prints the
+// output of the last finished attempt: the task is backing off before a retry, or has just finished.
+func showLatestAttempt(ctx context.Context, client ops.Queue, id task.ID, out *logOutput) error {
+	latest := ops.LatestOutput{Queue: client, ID: id, OnFallback: func(t ops.Task, last ops.Run) {
+		if t.Ended.IsZero() {
+			console.Notef("%s has not finished; showing the output of attempt %d", id, last.Number)
+		}
+		out.stderr.written = last.StderrBytes > 0 || len(last.Stderr) > 0
+	}}
+	started := false
+	err := out.copy(ctx, func(ctx context.Context, stream submit.Stream, w io.Writer) error {
+		found, err := latest.Copy(ctx, stream, w)
+		started = started || found
 		return err
-	}
-	if len(t.Runs) == 0 {
-		console.Notef("%s has not started", id)
-		return nil
-	}
-	last := t.Runs[len(t.Runs)-1]
-	console.Notef("%s has not finished; showing the output of attempt %d", id, last.Number)
-	out.stderr.written = last.StderrBytes > 0 || len(last.Stderr) > 0
-	return out.copy(ctx, func(ctx context.Context, stream submit.Stream, w io.Writer) error {
-		return client.AttemptOutput(ctx, id, last.Number, stream, w)
 	})
+	if err == nil && !started {
+		console.Notef("%s has not started", id)
+	}
+	return err
 }
 
 // A logOutput receives a task's two output streams.

@@ -5,8 +5,11 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
@@ -114,5 +117,89 @@ func TestLogsReturnsForArrayInHistory(t *testing.T) {
 	got := runLogs(t, "follow", func(c *cli.Context, out *logOutput) error { return showLogs(c, &historyQueue{}, loggedTask, out) })
 	if got != "" {
 		t.Errorf("stdout = %q, want none", got)
+	}
+}
+
+// An endingQueue holds a task whose only attempt ends after Peek has written a number of bytes.
+type endingQueue struct {
+	ops.Queue
+	left  int       // the bytes that Peek writes before the attempt ends
+	ended time.Time // zero if the task then waits for a retry
+}
+
+func (q *endingQueue) Lookup(context.Context, []task.ID) ([]ops.Task, error) {
+	return []ops.Task{{}}, nil
+}
+
+func (q *endingQueue) Select(context.Context, task.ID, ...array.Selection) (ops.Selection, error) {
+	return ops.Selection{}, submit.ErrNoArray
+}
+
+func (q *endingQueue) Result(context.Context, ops.Ref) (submit.Result, error) {
+	return submit.Result{}, submit.ErrNotEnded
+}
+
+func (q *endingQueue) Peek(_ context.Context, _ task.ID, stream submit.Stream, w io.Writer) (bool, error) {
+	text := string(stream) + "\n"
+	n, err := io.WriteString(w, text[:min(q.left, len(text))])
+	q.left -= n
+	return n == len(text), err
+}
+
+func (q *endingQueue) Describe(context.Context, task.ID, ops.Lookups) (d ops.Details, err error) {
+	d.Ended, d.Runs = q.ended, []ops.Run{{Number: 1}}
+	return d, nil
+}
+
+func (q *endingQueue) AttemptOutput(_ context.Context, _ task.ID, _ int, stream submit.Stream, w io.Writer) error {
+	_, err := fmt.Fprintln(w, stream)
+	return err
+}
+
+func TestLogsPrintsAttemptThatEndsBetweenReads(t *testing.T) {
+	const unfinished = "mw: task-0000000042 has not finished; showing the output of attempt 1\n"
+	for _, tt := range []struct {
+		name       string
+		queue      endingQueue
+		wantStderr string
+	}{
+		{"finishes before stdout", endingQueue{ended: time.Unix(1, 0)}, ""},
+		{"finishes during stdout", endingQueue{left: 3, ended: time.Unix(1, 0)}, ""},
+		{"finishes before stderr", endingQueue{left: len("stdout\n"), ended: time.Unix(1, 0)}, ""},
+		{"backs off before stdout", endingQueue{}, unfinished},
+		{"backs off before stderr", endingQueue{left: len("stdout\n")}, unfinished},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			stderr := captureStderr(t)
+			got := runLogs(t, "both", func(c *cli.Context, out *logOutput) error { return showLogs(c, &tt.queue, loggedTask, out) })
+			if want := "stdout\nstderr\n"; got != want {
+				t.Errorf("stdout = %q, want %q", got, want)
+			}
+			if got := stderr(); got != tt.wantStderr {
+				t.Errorf("stderr = %q, want %q", got, tt.wantStderr)
+			}
+		})
+	}
+}
+
+// captureStderr redirects os.Stderr until the test ends. The read function returns the text so far.
+func captureStderr(t *testing.T) (read func() string) {
+	t.Helper()
+	f, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	original := os.Stderr
+	os.Stderr = f
+	t.Cleanup(func() {
+		os.Stderr = original
+		f.Close()
+	})
+	return func() string {
+		text, err := os.ReadFile(f.Name())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
 	}
 }
