@@ -10,6 +10,7 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
@@ -70,16 +71,20 @@ func submitFile(c *cli.Context) error {
 	if err != nil {
 		return withWorkflowHint(c, w.file.Key, err)
 	}
-	plan := w.spec.Workflow.Plan
-	if ref.Joined && w.spec.Unique {
+	joined := ref.Joined && w.spec.Unique
+	if joined {
 		console.Notef("%s with this key is still %s; nothing new was submitted", ref.ID, activity(c.Context, client, ref.ID))
+	}
+	if c.Bool("id-only") {
+		return foreground.Detach(c, ref.Ref)
+	}
+	plan := w.spec.Workflow.Plan
+	if joined {
 		if plan, ref.Steps, err = joinedSteps(c.Context, client, ref.ID); err != nil {
 			return err
 		}
 	}
 	switch {
-	case c.Bool("id-only"):
-		return foreground.Detach(c, ref.Ref)
 	case c.Bool("detach"):
 		return detachAll(c, plan, ref)
 	case len(plan) == 1 && plan[0].Spec.Array == nil && !plan[0].Spec.AwaitsItems():
@@ -93,12 +98,36 @@ func submitFile(c *cli.Context) error {
 // joinedSteps returns the steps of a workflow that --unique has matched. They are marked as unique, so
 // that a signal does not cancel them.
 func joinedSteps(ctx context.Context, client ops.Queue, id task.ID) (plan []task.Step, refs []ops.Ref, err error) {
-	steps, err := client.Steps(ctx, id)
+	steps, err := awaitSteps(ctx, client, id)
 	for _, s := range steps {
 		s.Task.Spec.Unique = true
 		plan, refs = append(plan, task.Step{Name: s.Name, Spec: s.Task.Spec}), append(refs, ops.Ref{ID: s.Task.ID, Joined: true})
 	}
 	return plan, refs, err
+}
+
+// stepPollInterval is how often awaitSteps checks whether a workflow's steps have been created.
+const stepPollInterval = 250 * time.Millisecond
+
+// awaitSteps returns a workflow's steps. It blocks while another submitter is still creating them. If
+// that submitter has died, the workflow expires after an hour.
+func awaitSteps(ctx context.Context, client ops.Queue, id task.ID) ([]ops.Step, error) {
+	for {
+		// Read the result first. Otherwise the workflow could get its steps and finish between the two reads.
+		r, err := client.Result(ctx, ops.Ref{ID: id})
+		if err != nil && !errors.Is(err, submit.ErrNotEnded) {
+			return nil, err
+		}
+		finished := err == nil
+		switch steps, err := client.Steps(ctx, id); {
+		case err != nil || len(steps) > 0:
+			return steps, err
+		case finished:
+			return nil, fmt.Errorf("%w: the workflow %s ended in the state %q", submit.ErrNotStarted, id, r.Status)
+		case !interrupt.Sleep(ctx, stepPollInterval):
+			return nil, context.Cause(ctx)
+		}
+	}
 }
 
 // readFile reads and parses a workflow file. The name "-" means stdin.
