@@ -146,12 +146,14 @@ class Handle(Generic[R]):
         """Cancel the task, even if it is running. Returns False if it has already finished."""
         if self._outcome is not None:
             return False
+        lost: list[Interrupted] = []
         try:
-            self._backend.http.call("POST", f"/tasks/{self.id}/cancel")
+            self._backend.http.read("POST", f"/tasks/{self.id}/cancel", on_unknown=lost.append)
         except APIError as error:
             if error.code != "finished":
                 raise
-            return False
+            # A request whose response was lost may have cancelled the task.
+            return bool(lost) and self.done() and self._wait(None)["state"] == "cancelled"
         return True
 
     def release(self) -> None:

@@ -12,7 +12,7 @@ import threading
 import time
 import weakref
 from collections import deque
-from collections.abc import Generator, Iterator
+from collections.abc import Callable, Generator, Iterator
 from typing import Any
 from urllib.parse import SplitResult, urlsplit
 
@@ -28,10 +28,15 @@ _FIRST_CONTACT = 3.0  # An address that has never responded is probably wrong, s
 _MIN_BYTES_PER_SECOND = 100_000  # A large request gets more time.
 _MAX_IDLE = 32
 _NETWORK_ERRORS = (OSError, http.client.HTTPException)
+_NO_EFFECT_CODES = ("overloaded", "not_ready", "no_queue")
 
 
 class Interrupted(Exception):
-    """A request failed for a temporary reason."""
+    """A request failed for a temporary reason. If `unknown` is true, it may have had an effect."""
+
+    def __init__(self, cause: object, *, unknown: bool = True) -> None:
+        super().__init__(cause)
+        self.unknown = unknown
 
 
 def api_error(problem: Document) -> APIError:
@@ -44,7 +49,9 @@ def api_error(problem: Document) -> APIError:
 def _failure(problem: Document) -> Exception:
     status = problem.get("status")
     from_proxy = "code" not in problem and status in (502, 504)
-    return Interrupted(api_error(problem)) if status == 503 or from_proxy else api_error(problem)
+    if status == 503 or from_proxy:
+        return Interrupted(api_error(problem), unknown=problem.get("code") not in _NO_EFFECT_CODES)
+    return api_error(problem)
 
 
 class Backoff:
@@ -119,7 +126,7 @@ class Response:
         if isinstance(error, (*_NETWORK_ERRORS, Interrupted)):
             if not aborted:
                 self._transport.avoid(self._master)
-            raise Interrupted(error) from None
+            raise Interrupted(error, unknown=not isinstance(error, Interrupted) or error.unknown) from None
 
     def frames(self) -> Iterator[Document]:
         """Yield the `item` frames of a stream, and then its `end` frame."""
@@ -188,10 +195,11 @@ class Transport:
         """Send a request once. The body is encoded as JSON, unless it consists of bytes."""
         data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
         master = self._current
-        connection = self._connection(master)
+        connection, connected = self._connection(master), False
         try:
             if connection.sock is None:
                 connection.connect()
+            connected = True
             if abort and abort.attach(connection.sock):
                 raise ConnectionAbortedError
             connection.sock.settimeout(timeout + len(data or b"") / _MIN_BYTES_PER_SECOND)
@@ -208,7 +216,7 @@ class Transport:
                 raise
             if not aborted:
                 self.avoid(master)
-            raise Interrupted(error) from None
+            raise Interrupted(error, unknown=connected) from None
         self.has_responded = True
         if response.raw.status >= 300:
             with response:
@@ -223,15 +231,36 @@ class Transport:
             return http.client.HTTPSConnection(url.netloc, timeout=_CONNECT_TIMEOUT, context=self._tls)
         return http.client.HTTPConnection(url.netloc, timeout=_CONNECT_TIMEOUT)
 
-    def read(self, method: str, path: str, body: object = None, timeout: float = _READ_TIMEOUT) -> bytes:
-        """Return a response's body. The request must be safe to repeat."""
+    def read(
+        self,
+        method: str,
+        path: str,
+        body: object = None,
+        timeout: float = _READ_TIMEOUT,
+        on_unknown: Callable[[Interrupted], None] | None = None,
+    ) -> bytes:
+        """Return a response's body. The request must be safe to repeat.
+
+        `on_unknown` is called before the retry of each attempt that may have had an effect.
+        """
         backoff = Backoff(self)
         while True:
             try:
                 with self.open(method, path, body, timeout) as response:
                     return response.raw.read()
             except Interrupted as error:
+                if error.unknown and on_unknown:
+                    on_unknown(error)
                 backoff.pause(error)
+
+    def write_once(self, method: str, path: str) -> None:
+        """Send a request that is not safe to repeat. Raises `Unavailable` if its outcome is unknown."""
+
+        def give_up(cause: Interrupted) -> None:
+            raise Unavailable(f"the outcome of {method} /v1{path} is unknown: {cause}") from None
+
+        self.close()  # An idle connection that the master has closed would look like a lost response.
+        self.read(method, path, on_unknown=give_up)
 
     def call(self, method: str, path: str, body: object = None) -> Document:
         """Like `read`, for a JSON response."""
