@@ -176,10 +176,12 @@ func (q *Queue) collectQueueSettings(ctx context.Context, s *coordinator.Session
 		return err
 	}
 	for _, state := range queues {
-		stat, _, err := s.Exists(ctx, task.QueuePath(state.Name))
-		if err != nil {
+		// Read the settings again, so that they match their modification time.
+		data, stat, err := s.Get(ctx, task.QueuePath(state.Name))
+		if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
 			return err
 		}
+		state.Queue = task.ParseQueue(data)
 		q.Queues = append(q.Queues, QueueState{state, stat.Mtime})
 	}
 	q.Schedules, err = client.Schedules(ctx)

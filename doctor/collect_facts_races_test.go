@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/submit"
@@ -95,4 +96,27 @@ func TestFailoverDuringMasterQuery(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Resuming a queue deletes its znode. If that happens after the queues have been listed, the queue
+// must not be reported as paused since the zero time.
+func TestQueueResumedAfterListing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := zktest.NewServer(t, zktest.InMemory)
+		client := openClient(t, plainConfig(server))
+		setPaused := func(paused bool) {
+			if _, err := client.SetQueue(t.Context(), "web", func(q *task.Queue) { q.Paused = paused }); err != nil {
+				t.Error(err)
+			}
+		}
+		setPaused(true)
+		s := openSession(t, racingConfig(server, task.QueuePath("web"), func() { setPaused(false) }))
+		var q Queue
+		if err := q.collectQueueSettings(t.Context(), s, client); err != nil {
+			t.Fatal(err)
+		}
+		if found, _ := findPausedQueues(&Facts{Now: time.Now(), Queue: &q}); len(found) > 0 {
+			t.Errorf("findings = %+v, want none", found)
+		}
+	})
 }
