@@ -153,7 +153,7 @@ func (h *Handle) askRunning(ctx context.Context, at location) (bool, error) {
 // Peek writes the running attempt's output so far to w. It returns false if no attempt is running.
 func (h *Handle) Peek(ctx context.Context, stream Stream, w io.Writer) (started bool, err error) {
 	err = h.copyRunningOutput(ctx, 0, stream, w)
-	if errors.Is(err, errNotAssigned) || errors.Is(err, output.ErrNoOutput) { // The second case is an attempt that waits for a slot.
+	if errors.Is(err, errNotAssigned) || errors.Is(err, output.ErrNoOutput) { // ErrNoOutput means that the attempt waits for a slot.
 		return false, nil
 	}
 	return err == nil, err
@@ -163,7 +163,8 @@ func (h *Handle) Peek(ctx context.Context, stream Stream, w io.Writer) (started 
 var errNotAssigned = errors.New("submit: the attempt is not assigned")
 
 // copyRunningOutput copies the output that the current attempt has produced so far. Unless number
-// is 0, the attempt must have that number. If the error is errNotAssigned, nothing was written.
+// is 0, the attempt must have that number. If the error is errNotAssigned or [output.ErrNoOutput],
+// nothing was written.
 func (h *Handle) copyRunningOutput(ctx context.Context, number int, stream Stream, w io.Writer) error {
 	at, err := h.locate(ctx)
 	if err == nil && !at.Serves() || at.instance != "" && number != 0 && at.attempt != number {
@@ -178,6 +179,8 @@ func (h *Handle) copyRunningOutput(ctx context.Context, number int, stream Strea
 		return out.Err
 	case err == nil && out.Gone > 0:
 		return &PartialError{Stream: stream, Got: out.N, Total: out.At(), Err: errHeadDiscarded}
+	case errors.Is(err, output.ErrNoOutput) && out.N > 0:
+		return &PartialError{Stream: stream, Got: out.N, Total: -1, Err: errors.New("the worker did not resume the interrupted transfer")}
 	case err != nil && out.N == 0 && h.hasEnded(ctx, at):
 		return errNotAssigned
 	}

@@ -56,6 +56,35 @@ func TestOutputOfEachAttemptCanBeRead(t *testing.T) {
 	}
 }
 
+func TestPeekReportsTransferThatCannotBeResumed(t *testing.T) {
+	addr := server(t)
+	h, err := open(t, addr).Submit(t.Context(), task.Spec{Shell: "true"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var asked atomic.Bool
+	w := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if asked.Swap(true) {
+			http.NotFound(w, r)
+			return
+		}
+		w.Header().Set("Content-Length", "100") // The shorter body breaks the connection.
+		_, _ = io.WriteString(w, "head")
+	}))
+	defer w.Close()
+	_, err = connect(t, addr).Multi(t.Context(),
+		coordinator.CreateOp(task.WorkerPath("w1-0"), task.Registration{Addr: w.Listener.Addr().String()}.Encode(), coordinator.Ephemeral),
+		coordinator.CreateOp(task.AssignmentsPath("w1-0"), nil, coordinator.Persistent),
+		coordinator.CreateOp(task.AssignmentPath("w1-0", h.ID()), task.Assignment{Attempt: 1}.Encode(), coordinator.Persistent))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = h.Peek(t.Context(), submit.Stdout, io.Discard)
+	if partial, ok := errors.AsType[*submit.PartialError](err); !ok || partial.Got != 4 {
+		t.Errorf("Peek returned %v, want a PartialError after 4 bytes", err)
+	}
+}
+
 // Only the worker can report whether a command has started.
 func TestRunningQueriesWorker(t *testing.T) {
 	addr := server(t)

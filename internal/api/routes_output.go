@@ -40,7 +40,7 @@ var (
 // An AttemptQuery names one attempt of a task.
 type AttemptQuery struct {
 	RefQuery
-	Attempt int `query:"attempt" doc:"The attempt's number. Default: the latest attempt."`
+	Attempt int `query:"attempt" doc:"The attempt's number. Default: the latest attempt. If its output is not available yet, the last finished attempt."`
 }
 
 // An OutputQuery selects a task's output.

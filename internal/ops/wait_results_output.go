@@ -95,10 +95,13 @@ type LatestOutput struct {
 
 // Copy writes one stream to w. It returns false if the task has neither a running nor a finished attempt.
 func (o *LatestOutput) Copy(ctx context.Context, stream submit.Stream, w io.Writer) (started bool, err error) {
-	out := &resumingWriter{w: w}
 	if o.finished == 0 {
+		out := &countingWriter{w: w}
 		if running, err := o.Queue.Peek(ctx, o.ID, stream, out); running || err != nil {
 			return running, err
+		}
+		if out.n > 0 { // A remote client has resumed the transfer after the attempt's end.
+			return true, &submit.PartialError{Stream: stream, Got: out.n, Total: -1, Err: errors.New("the attempt ended during the transfer; try again")}
 		}
 		t, err := o.Queue.Describe(ctx, o.ID, Lookups{})
 		if err != nil || len(t.Runs) == 0 {
@@ -108,21 +111,18 @@ func (o *LatestOutput) Copy(ctx context.Context, stream submit.Stream, w io.Writ
 		if o.finished = last.Number; o.OnFallback != nil {
 			o.OnFallback(t.Task, last)
 		}
-		out.skip = out.written // The attempt may have ended after Peek wrote a part of the stream.
 	}
-	return true, o.Queue.AttemptOutput(ctx, o.ID, o.finished, stream, out)
+	return true, o.Queue.AttemptOutput(ctx, o.ID, o.finished, stream, w)
 }
 
-// A resumingWriter counts the bytes that it forwards, so that a second transfer can skip them.
-type resumingWriter struct {
-	w             io.Writer
-	written, skip int64
+// A countingWriter counts the bytes that it forwards.
+type countingWriter struct {
+	w io.Writer
+	n int64
 }
 
-func (r *resumingWriter) Write(p []byte) (int, error) {
-	skipped := min(r.skip, int64(len(p)))
-	r.skip -= skipped
-	n, err := r.w.Write(p[skipped:])
-	r.written += int64(n)
-	return int(skipped) + n, err
+func (c *countingWriter) Write(p []byte) (int, error) {
+	n, err := c.w.Write(p)
+	c.n += int64(n)
+	return n, err
 }

@@ -6,8 +6,7 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 )
 
-// While a task backs off, it has neither a result nor a running attempt. A request gets the same two
-// responses if the task finishes between its reads.
+// While a task backs off, it has neither a result nor a running attempt.
 func TestOutputFallsBackToFinishedAttempt(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

@@ -2,6 +2,7 @@ package taskcmd
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -164,7 +165,6 @@ func TestLogsPrintsAttemptThatEndsBetweenReads(t *testing.T) {
 		wantStderr string
 	}{
 		{"finishes before stdout", endingQueue{ended: time.Unix(1, 0)}, ""},
-		{"finishes during stdout", endingQueue{left: 3, ended: time.Unix(1, 0)}, ""},
 		{"finishes before stderr", endingQueue{left: len("stdout\n"), ended: time.Unix(1, 0)}, ""},
 		{"backs off before stdout", endingQueue{}, unfinished},
 		{"backs off before stderr", endingQueue{left: len("stdout\n")}, unfinished},
@@ -179,6 +179,16 @@ func TestLogsPrintsAttemptThatEndsBetweenReads(t *testing.T) {
 				t.Errorf("stderr = %q, want %q", got, tt.wantStderr)
 			}
 		})
+	}
+}
+
+// The rest of the stream must not come from a finished attempt, which may be an earlier attempt.
+func TestAttemptThatEndsDuringTransferIsPartial(t *testing.T) {
+	var got strings.Builder
+	latest := ops.LatestOutput{Queue: &endingQueue{left: 3}, ID: loggedTask}
+	_, err := latest.Copy(t.Context(), submit.Stdout, &got)
+	if _, partial := errors.AsType[*submit.PartialError](err); !partial || got.String() != "std" {
+		t.Errorf("Copy wrote %q and returned %v, want a PartialError after 3 bytes", got.String(), err)
 	}
 }
 
