@@ -73,7 +73,8 @@ func (k *Kind[A, R]) Array(ctx context.Context, c *Client, id string) (*Array[A,
 // it.
 func (a *Array[A, R]) ID() string { return string(a.array.ID()) }
 
-// Progress returns the number of finished elements and the total number of elements.
+// Progress returns the number of finished elements and the total number of elements. It returns
+// an error if the array has been removed or has moved to the history.
 func (a *Array[A, R]) Progress(ctx context.Context) (ended, all int, err error) {
 	all = a.array.Spec.Array.Count
 	counts, err := a.array.Counts(ctx)

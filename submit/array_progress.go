@@ -36,7 +36,8 @@ func (a *Array) Progress(ctx context.Context) (*array.Progress, error) {
 // Follow waits for the array like [Handle.Wait]. Whenever the master records finished elements,
 // Follow passes those elements to the "ended" callback. The callback's progress argument holds
 // their statuses and is valid only during the call. Each element is reported once, and the calls
-// are sequential. An error from the callback stops Follow and is returned unchanged.
+// are sequential. An error from the callback stops Follow and is returned unchanged. The
+// error wraps [ErrNoTask] if the array has left /tasks before all its elements were reported.
 func (a *Array) Follow(ctx context.Context, ended func(progress *array.Progress, some []array.Range) error) (Result, error) {
 	following, stop := context.WithCancel(ctx)
 	defer stop()
@@ -61,7 +62,8 @@ func (a *Array) Follow(ctx context.Context, ended func(progress *array.Progress,
 	err := a.withSession(following, func(s *coordinator.Session) error {
 		// Watch the counts znode, which changes with every progress update.
 		for range s.FollowData(following, array.CountsPath(a.id)) {
-			if err := look(s); err != nil || callbackErr != nil {
+			// If the array has left /tasks, Wait ends this loop, and the last read below reports that.
+			if err := look(s); err != nil && !errors.Is(err, ErrNoTask) || callbackErr != nil {
 				return err
 			}
 		}
@@ -78,7 +80,11 @@ func (a *Array) Follow(ctx context.Context, ended func(progress *array.Progress,
 	case failed != nil:
 		return result, failed
 	}
-	if err := a.withSession(ctx, look); err != nil {
+	err = a.withSession(ctx, look)
+	if errors.Is(err, ErrNoTask) && result.Status == task.StatusSkipped { // A skipped array has no elements to report.
+		err = nil
+	}
+	if err != nil {
 		return result, fmt.Errorf("submit: follow %s: %w", a.id, err)
 	}
 	return result, callbackErr
@@ -194,7 +200,7 @@ func appendRange(all []array.Range, r array.Range) []array.Range {
 	return append(all, r)
 }
 
-// Counts returns the number of elements in each state.
+// Counts returns the number of elements in each state. It returns the same errors as [Array.Progress].
 func (a *Array) Counts(ctx context.Context) (c array.Counts, err error) {
 	err = a.withSession(ctx, func(s *coordinator.Session) error {
 		data, _, err := s.Get(ctx, array.CountsPath(a.id))

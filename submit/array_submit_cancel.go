@@ -212,11 +212,16 @@ func (a *Array) CancelElements(ctx context.Context, r array.Range) error {
 	if !ok {
 		return fmt.Errorf("submit: cancel elements of %s: %w", a.id, ErrNoTask)
 	}
+	name := array.Unit{Task: n, Range: r}.Name()
 	progress, err := a.Progress(ctx)
+	if errors.Is(err, ErrNoTask) {
+		if _, err := a.Result(ctx); err == nil { // the array is in the history
+			return fmt.Errorf("submit: cancel %s: %w", name, ErrFinal)
+		}
+	}
 	if err != nil {
 		return err
 	}
-	name := array.Unit{Task: n, Range: r}.Name()
 	if !hasUnfinished(progress, r) {
 		return fmt.Errorf("submit: cancel %s: %w", name, ErrFinal)
 	}
