@@ -88,3 +88,10 @@ def test_delete_avoids_a_stale_connection():
 def test_cancel_recognizes_its_own_effect(responses, cancelled):
     with scripted_master(*responses) as (url, _):
         assert mw.Client(url, "token").attach(42).cancel() is cancelled
+
+
+def test_cancel_does_not_mistake_a_stale_connection_for_its_effect():
+    with scripted_master(SUCCESS, FINISHED, (200, {"state": "cancelled"})) as (url, _):
+        client = mw.Client(url, "token")
+        client.request("GET", "/v1/whoami")
+        assert client.attach(42).cancel() is False

@@ -147,6 +147,7 @@ class Handle(Generic[R]):
         if self._outcome is not None:
             return False
         lost: list[Interrupted] = []
+        self._backend.http.close()  # An idle connection that the master has closed would look like a lost response.
         try:
             self._backend.http.read("POST", f"/tasks/{self.id}/cancel", on_unknown=lost.append)
         except APIError as error:
