@@ -80,7 +80,7 @@ func submitFile(c *cli.Context) error {
 	}
 	plan := w.spec.Workflow.Plan
 	if joined {
-		if plan, ref.Steps, err = joinedSteps(c.Context, client, ref.ID); err != nil {
+		if plan, ref.Steps, err = joinedSteps(c.Context, client, ref.ID, plan); err != nil {
 			return err
 		}
 	}
@@ -96,9 +96,15 @@ func submitFile(c *cli.Context) error {
 }
 
 // joinedSteps returns the steps of a workflow that --unique has matched. They are marked as unique, so
-// that a signal does not cancel them.
-func joinedSteps(ctx context.Context, client ops.Queue, id task.ID) (plan []task.Step, refs []ops.Ref, err error) {
+// that a signal does not cancel them. They are sorted like the submitted plan (own), after any steps that
+// it lacks, so that a repeated submit prints the same lines.
+func joinedSteps(ctx context.Context, client ops.Queue, id task.ID, own []task.Step) (plan []task.Step, refs []ops.Ref, err error) {
 	steps, err := awaitSteps(ctx, client, id)
+	position := make(map[string]int, len(own))
+	for i, s := range own {
+		position[s.Name] = i + 1
+	}
+	slices.SortStableFunc(steps, func(a, b ops.Step) int { return position[a.Name] - position[b.Name] })
 	for _, s := range steps {
 		s.Task.Spec.Unique = true
 		plan, refs = append(plan, task.Step{Name: s.Name, Spec: s.Task.Spec}), append(refs, ops.Ref{ID: s.Task.ID, Joined: true})
@@ -112,7 +118,10 @@ const stepPollInterval = 250 * time.Millisecond
 // awaitSteps returns a workflow's steps. It blocks while another submitter is still creating them. If
 // that submitter has died, the workflow expires after an hour.
 func awaitSteps(ctx context.Context, client ops.Queue, id task.ID) ([]ops.Step, error) {
-	for {
+	for poll := 0; ; poll++ {
+		if poll == 1 {
+			console.Notef("waiting for %s, which is only partly submitted; if its submit was interrupted, run \"mw cancel %s\"", id, id.Short())
+		}
 		// Read the result first. Otherwise the workflow could get its steps and finish between the two reads.
 		r, err := client.Result(ctx, ops.Ref{ID: id})
 		if err != nil && !errors.Is(err, submit.ErrNotEnded) {
