@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"net"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -114,6 +115,9 @@ func TestQueueResumedAfterListing(t *testing.T) {
 		var q Queue
 		if err := q.collectQueueSettings(t.Context(), s, client); err != nil {
 			t.Fatal(err)
+		}
+		if i := slices.IndexFunc(q.Queues, func(s QueueState) bool { return s.Name == "web" }); i < 0 || q.Queues[i].Paused {
+			t.Errorf("queues = %+v, want web, not paused", q.Queues)
 		}
 		if found, _ := findPausedQueues(&Facts{Now: time.Now(), Queue: &q}); len(found) > 0 {
 			t.Errorf("findings = %+v, want none", found)

@@ -193,7 +193,7 @@ func TestLongReadsDuringChange(t *testing.T) {
 					var during map[string]string
 					synctest.Test(t, func(t *testing.T) { during, unfinished = readDuring(t, spec, change, requests, unfinished) })
 					for name, got := range during {
-						if got != before[name] && got != after[name] {
+						if strings.HasPrefix(got, unexpected) || got != before[name] && got != after[name] {
 							t.Errorf("%s, change after %d requests: %q, want %q or %q", name, requests, got, before[name], after[name])
 						}
 					}
@@ -243,15 +243,21 @@ func readDuring(t *testing.T, spec task.Spec, change change, requests int, reads
 	return results, interrupted
 }
 
+// unexpected starts the summary of an error that no read may return.
+const unexpected = "unexpected error: "
+
 // summarize formats the result of a read. It reduces an error to the sentinel error that it wraps.
 func summarize(value any, err error) string {
 	if err == nil {
 		return fmt.Sprint(value)
 	}
-	for _, sentinel := range []error{submit.ErrNoTask, submit.ErrNotEnded, submit.ErrNoAttempt, submit.ErrNoArray} {
+	for _, sentinel := range []error{submit.ErrNoTask, submit.ErrNotEnded, submit.ErrNoAttempt, submit.ErrNoArray, submit.ErrNoWorkflow, ops.ErrElementsGone} {
 		if errors.Is(err, sentinel) {
-			err = sentinel
+			return sentinel.Error()
 		}
 	}
-	return "error: " + err.Error()
+	if invalid, ok := errors.AsType[ops.InvalidError](err); ok {
+		return invalid.Error()
+	}
+	return unexpected + err.Error()
 }
