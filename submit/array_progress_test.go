@@ -14,7 +14,7 @@ import (
 func TestArrayThatMovesToHistoryAfterItWasOpened(t *testing.T) {
 	for status, wantFollow := range map[task.Status]error{task.StatusDone: submit.ErrNoTask, task.StatusSkipped: nil} {
 		ctx, addr := t.Context(), server(t)
-		s, spec := connect(t, addr), task.Spec{Shell: "true", Array: &task.Array{Count: 2}}
+		s, spec := connect(t, addr), task.Spec{Shell: "true", Array: &task.Array{Count: 2, Values: []int{0}}}
 		id := task.Seq(0).TaskID()
 		if _, err := s.Create(ctx, task.PathPrefix, spec.Encode(), coordinator.Sequential); err != nil {
 			t.Fatal(err)
@@ -34,12 +34,17 @@ func TestArrayThatMovesToHistoryAfterItWasOpened(t *testing.T) {
 		if counts, err := a.Counts(ctx); !errors.Is(err, submit.ErrNoTask) {
 			t.Errorf("%s: Counts = %+v, %v, want ErrNoTask", status, counts, err)
 		}
+		if _, err := a.Value(ctx, 0); !errors.Is(err, submit.ErrNoTask) {
+			t.Errorf("%s: Value returned %v, want ErrNoTask", status, err)
+		}
 		if err := a.CancelElements(ctx, array.Range{Last: 1}); !errors.Is(err, submit.ErrFinal) {
 			t.Errorf("%s: CancelElements returned %v, want ErrFinal", status, err)
 		}
-		r, err := a.Follow(ctx, func(*array.Progress, []array.Range) error { return nil })
-		if !errors.Is(err, wantFollow) || r.Status != status {
-			t.Errorf("%s: Follow = %s, %v, want the error %v", status, r.Status, err, wantFollow)
+		for range 100 { // Follow reads the status and the elements concurrently, and either may finish first.
+			r, err := a.Follow(ctx, func(*array.Progress, []array.Range) error { return nil })
+			if !errors.Is(err, wantFollow) || r.Status != status {
+				t.Fatalf("%s: Follow = %s, %v, want the error %v", status, r.Status, err, wantFollow)
+			}
 		}
 	}
 }

@@ -85,6 +85,41 @@ func TestPeekReportsTransferThatCannotBeResumed(t *testing.T) {
 	}
 }
 
+func TestRunningAttemptEndsAndItsWorkerExits(t *testing.T) {
+	q := newRacingQueue(t)
+	h, err := q.c.Submit(t.Context(), task.Spec{Shell: "true"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	assignment := task.AssignmentPath("w1-0", h.ID())
+	q.addWorker("w1-0", task.Registration{}, func() (string, error) {
+		q.commit(coordinator.DeleteOp(assignment, coordinator.AnyVersion))
+		return refusingEndpoint()
+	})
+	q.commit(coordinator.CreateOp(assignment, task.Assignment{Attempt: 1}.Encode(), coordinator.Persistent))
+	if running, err := h.Running(t.Context()); running || err != nil {
+		t.Errorf("Running = %v, %v, want false", running, err)
+	}
+}
+
+// A dead worker's assignments remain until a master recovers them.
+func TestAttemptOnUnregisteredWorker(t *testing.T) {
+	q := newRacingQueue(t)
+	h, err := q.c.Submit(t.Context(), task.Spec{Shell: "true"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	q.commit(
+		coordinator.CreateOp(task.AssignmentsPath("w1-0"), nil, coordinator.Persistent),
+		coordinator.CreateOp(task.AssignmentPath("w1-0", h.ID()), task.Assignment{Attempt: 1}.Encode(), coordinator.Persistent))
+	if _, err := h.Progress(t.Context()); !errors.Is(err, submit.ErrNoProgress) {
+		t.Errorf("Progress returned %v, want ErrNoProgress", err)
+	}
+	if _, err := h.Peek(t.Context(), submit.Stdout, io.Discard); err == nil || !strings.Contains(err.Error(), "its worker is gone") {
+		t.Errorf("Peek returned %v, want an error about the worker", err)
+	}
+}
+
 // Only the worker can report whether a command has started.
 func TestRunningQueriesWorker(t *testing.T) {
 	addr := server(t)
