@@ -20,7 +20,7 @@ import (
 )
 
 // releases lists the commits of all releases, oldest first.
-var releases = []string{compat.Released, "c9acabe0"}
+var releases = []string{compat.Released, "c9acabe0", "df19775e"}
 
 // current is the path of the mw binary that is built from the working tree.
 var current string

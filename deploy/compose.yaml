@@ -2,7 +2,7 @@
 # Every process has an access file, so all traffic is encrypted. Run these commands in
 # this directory:
 #
-#   docker load < mw-1.0.0-image-amd64.tar
+#   docker load < mw-1.2.0-image-amd64.tar
 #   mw access new --authority authority zk1,zk2,zk3
 #   mw access issue --authority authority --role server
 #   mw access issue --authority authority --role master m1

@@ -126,6 +126,7 @@ def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
 
 def build_release(directory: str, version: str, licenses: str = "", *binaries: str) -> None:
     """Build the sdist, the pure wheel, and one wheel for each binary."""
+    version = version.replace("-dev", ".dev0")  # A wheel's name needs the normal form of PEP 440.
     _write_sdist(directory, version)
     _write_wheel(directory, version, _sources(version))
     stem = f"{PROJECT['name']}-{version}"

@@ -11,9 +11,9 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// release is the semantic version of this source tree. The Makefile reads it, and it must match the
-// newest version in CHANGELOG.md.
-const release = "1.0.0"
+// release is the semantic version of this source tree. The Makefile reads it. Between releases, it is
+// the next version with the suffix "-dev". It must match CHANGELOG.md.
+const release = "1.2.0-dev"
 
 // version is set by the linker; see the Makefile.
 var version string

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 )
 
@@ -28,8 +29,12 @@ func TestChangelogHasTheRelease(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	newest := regexp.MustCompile(`(?m)^## (\d\S*) - \d{4}-\d\d-\d\d$`).FindSubmatch(text)
-	if newest == nil || string(newest[1]) != release {
-		t.Errorf("CHANGELOG.md has %q as its newest version, version.go %s", newest, release)
+	want := regexp.QuoteMeta(release) + ` - \d{4}-\d\d-\d\d`
+	if next, ok := strings.CutSuffix(release, "-dev"); ok {
+		want = regexp.QuoteMeta(next) + " - Unreleased"
+	}
+	newest := regexp.MustCompile(`(?m)^## .*`).Find(text)
+	if !regexp.MustCompile("^## " + want + "$").Match(newest) {
+		t.Errorf("the first section of CHANGELOG.md is %q, but version.go has %s", newest, release)
 	}
 }

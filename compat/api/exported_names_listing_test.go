@@ -133,6 +133,9 @@ func (l *lister) addType(name string, named *types.Named, viaAlias bool) {
 	switch under := named.Underlying().(type) {
 	case *types.Struct:
 		l.api[name] = entry{decl: decl + "struct"}
+		if types.Comparable(named) { // Programs can use ==, or use the type as a map key.
+			l.api[name] = entry{decl: decl + "comparable struct", alsoSatisfies: []string{decl + "struct"}}
+		}
 		l.addFields(name, named, under, viaAlias, make(map[*types.Struct]bool))
 	case *types.Interface:
 		l.api[name] = l.interfaceEntry(decl, under)

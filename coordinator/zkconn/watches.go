@@ -33,8 +33,22 @@ type watchKey struct {
 // A Watch is a one-time notification of the next change of a znode.
 type Watch struct {
 	fired     chan struct{}
-	forgotten bool     // set before fired is closed
-	callbacks []func() // see [Dialer.OnFire]; protected by watchSet.mu
+	forgotten bool      // set before fired is closed
+	callbacks *callback // see [Dialer.OnFire]; protected by watchSet.mu
+}
+
+// A callback is an entry of a linked list. A slice would make [Watch] incomparable.
+type callback struct {
+	f       func()
+	earlier *callback
+}
+
+// callAll calls the list's functions, oldest first.
+func (c *callback) callAll() {
+	if c != nil {
+		c.earlier.callAll()
+		c.f()
+	}
 }
 
 // Fired returns a channel that is closed when the watch fires or is removed. It returns nil for a
@@ -83,7 +97,7 @@ func (w *watchSet) onFire(one *Watch, f func()) {
 		w.mu.Unlock()
 		f()
 	default:
-		one.callbacks = append(one.callbacks, f)
+		one.callbacks = &callback{f, one.callbacks}
 		w.mu.Unlock()
 	}
 }
@@ -140,9 +154,7 @@ func (w *watchSet) end(path string, forgotten bool, kinds ...watchKind) {
 	w.mu.Unlock()
 	for _, one := range ended {
 		if one != nil {
-			for _, f := range one.callbacks {
-				f()
-			}
+			one.callbacks.callAll()
 		}
 	}
 }

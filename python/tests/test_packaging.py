@@ -18,7 +18,8 @@ SOURCE = REPOSITORY / "python"
 
 def test_versions_agree():
     assert tomllib.loads((SOURCE / "pyproject.toml").read_text())["project"]["version"] == mw.__version__
-    assert f'const release = "{mw.__version__}"' in (REPOSITORY / "cmd/mw/version.go").read_text()
+    release = mw.__version__.replace(".dev0", "-dev")
+    assert f'const release = "{release}"' in (REPOSITORY / "cmd/mw/version.go").read_text()
 
 
 def build(kind, directory):
@@ -35,7 +36,7 @@ def build(kind, directory):
     else:
         platform = f"{sys.platform}-{'amd64' if os.uname().machine == 'x86_64' else 'arm64'}"
         script = SOURCE / "build_backend.py"
-        run(sys.executable, script, directory, "1.0.0+g123", REPOSITORY / "LICENSE", f"{platform}={find_mw()}")
+        run(sys.executable, script, directory, "1.2.0-dev+g123", REPOSITORY / "LICENSE", f"{platform}={find_mw()}")
     (wheel,) = (path for path in directory.glob("*.whl") if path.name.endswith("-any.whl") == (kind == "wheel"))
     return wheel
 

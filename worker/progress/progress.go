@@ -37,11 +37,15 @@ func New() *Board {
 	return &Board{firstReport: make(chan struct{}), running: make(map[*Attempt]struct{})}
 }
 
-// An Attempt is a running attempt. Reports to a nil Attempt are discarded.
+// An Attempt is a running attempt, as returned by [Board.Begin]. Reports to a nil Attempt are discarded.
 type Attempt struct {
 	board *Board
 	last  task.Progress
+	*callbacks
+}
 
+// callbacks holds an Attempt's function fields. They are behind a pointer to keep Attempt comparable.
+type callbacks struct {
 	// Filter, if not nil, rewrites the text of each report. It must be set before the first report.
 	Filter func(text string) string
 
@@ -51,7 +55,12 @@ type Attempt struct {
 
 // Begin registers an attempt of a task or array element. The caller must call End.
 func (b *Board) Begin(id task.ID, number int) *Attempt {
-	a := &Attempt{board: b, last: task.Progress{Task: id, Attempt: number, Started: time.Now().UTC()}}
+	var both struct { // one allocation
+		attempt   Attempt
+		callbacks callbacks
+	}
+	a := &both.attempt
+	*a = Attempt{b, task.Progress{Task: id, Attempt: number, Started: time.Now().UTC()}, &both.callbacks}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.running[a] = struct{}{}

@@ -40,7 +40,7 @@ from ._schedules import Schedule, Schedules
 from ._task import AsyncTask, Call, Task, submit_all, task
 from ._workflow import ArrayStep, Step, Workflow, WorkflowHandle
 
-__version__ = "1.0.0"
+__version__ = "1.2.0.dev0"
 
 __all__ = [
     "APIError",
