@@ -84,6 +84,10 @@ type Artifacts struct {
 	// start of each stream.
 	StdoutStart int64 `json:"stdout_start,omitempty"`
 	StderrStart int64 `json:"stderr_start,omitempty"`
+
+	// Spooled is true if some blobs were still waiting for their upload when the attempt was recorded.
+	// It stays true after the upload.
+	Spooled bool `json:"spooled,omitempty"`
 }
 
 // valid reports whether the references are well formed, which also bounds their size.

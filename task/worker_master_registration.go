@@ -63,6 +63,20 @@ type Registration struct {
 	// slots again.
 	Lent int `json:"lent,omitempty"`
 
+	// Parked lists the assignments that only wait for the blob store. They occupy none of the worker's
+	// slots and resources. Lent includes one slot for each of them.
+	Parked []ID `json:"parked,omitempty"`
+
+	// Suspended lists the capabilities for which the worker accepts no tasks until the blob store is back.
+	Suspended []string `json:"suspended,omitempty"`
+
+	// Spooled and SpooledBytes measure the blobs that wait on the worker's disk for their upload.
+	Spooled      int   `json:"spooled,omitempty"`
+	SpooledBytes int64 `json:"spooled_bytes,omitempty"`
+
+	// StoreError is the reason why the worker cannot use the blob store, or "".
+	StoreError string `json:"store_error,omitempty"`
+
 	// Draining is true if the worker accepts no new tasks and will exit when its running tasks
 	// finish.
 	Draining bool `json:"draining,omitempty"`
