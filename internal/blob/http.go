@@ -53,7 +53,8 @@ func Handler(b Backend, mayUpload func(key string) bool) http.Handler {
 			err = serveContent(stream, r, b, key)
 		}
 		if err != nil {
-			writeError(w, statusOf(err), strings.TrimPrefix(err.Error(), ErrUnavailable.Error()+": "))
+			err = Classify(err)
+			writeError(w, statusOf(err), Detail(err))
 		}
 	})
 }
@@ -67,12 +68,16 @@ func serveContent(w *deadlineStream, r *http.Request, b Backend, key string) err
 	if offset < 0 || offset >= size {
 		return nil
 	}
-	content, err := b.Get(r.Context(), key, offset)
+	length, _ := strconv.ParseInt(r.URL.Query().Get("length"), 10, 64)
+	if length <= 0 || length > size-offset {
+		length = size - offset
+	}
+	content, err := GetRange(r.Context(), b, key, offset, length)
 	if err != nil {
 		return err
 	}
 	defer content.Close()
-	w.w.Header().Set("Content-Length", strconv.FormatInt(size-offset, 10))
+	w.w.Header().Set("Content-Length", strconv.FormatInt(length, 10))
 	if _, err := io.Copy(w, content); err != nil {
 		panic(http.ErrAbortHandler) // abort, so that the client does not mistake the response for complete
 	}
@@ -88,6 +93,10 @@ func statusOf(err error) int {
 		return http.StatusBadRequest
 	case errors.Is(err, ErrUnavailable) || isSource:
 		return http.StatusServiceUnavailable
+	case errors.Is(err, ErrDenied):
+		return http.StatusForbidden
+	case errors.Is(err, ErrFull):
+		return http.StatusInsufficientStorage
 	}
 	return http.StatusInternalServerError
 }
@@ -146,6 +155,10 @@ func (r *Remote) do(ctx context.Context, method, target string, size int64, body
 	switch resp.StatusCode {
 	case http.StatusGone:
 		return nil, ErrNotFound
+	case http.StatusForbidden:
+		return nil, wrap(ErrDenied, err)
+	case http.StatusInsufficientStorage:
+		return nil, wrap(ErrFull, err)
 	case http.StatusServiceUnavailable:
 		return nil, Unavailable(err)
 	}
@@ -163,7 +176,12 @@ func (r *Remote) Put(ctx context.Context, key string, size int64, content io.Rea
 
 // Get implements [Backend].
 func (r *Remote) Get(ctx context.Context, key string, offset int64) (io.ReadCloser, error) {
-	resp, err := r.do(ctx, http.MethodGet, key+"?offset="+strconv.FormatInt(offset, 10), 0, nil)
+	return r.GetRange(ctx, key, offset, 0)
+}
+
+// GetRange implements [RangeBackend]. A master of version 1.1.0 ignores the length.
+func (r *Remote) GetRange(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error) {
+	resp, err := r.do(ctx, http.MethodGet, fmt.Sprintf("%s?offset=%d&length=%d", key, offset, length), 0, nil)
 	if err != nil {
 		return nil, err
 	}

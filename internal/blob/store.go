@@ -3,9 +3,11 @@ package blob
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"time"
 
 	"github.com/mwqueue/mw/internal/ctxtime"
@@ -39,30 +41,11 @@ type Object struct {
 // mounted, or that a location is wrong.
 const Marker = "mw-store"
 
-var (
-	// ErrNotFound reports that a reachable store lacks an object.
-	ErrNotFound = errors.New("not found in the blob store")
+// ProbeKey is the key of an object that masters overwrite to test the store.
+const ProbeKey = "mw-probe"
 
-	// ErrUnavailable marks an error after which a retry may succeed.
-	ErrUnavailable = errors.New("the blob store is unavailable")
-)
-
-// Unavailable wraps err in [ErrUnavailable].
-func Unavailable(err error) error {
-	if errors.Is(err, ErrUnavailable) {
-		return err
-	}
-	return fmt.Errorf("%w: %w", ErrUnavailable, err)
-}
-
-// A SourceError reports that the data of an upload could not be read, or changed after it was hashed.
-type SourceError struct{ Err error }
-
-func (e *SourceError) Error() string { return e.Err.Error() }
-func (e *SourceError) Unwrap() error { return e.Err }
-
-// A Store transfers blobs to and from a [Backend]. It verifies their hashes, and retries after
-// [ErrUnavailable]. It is safe for concurrent use.
+// A Store transfers blobs to and from a [Backend]. It verifies their hashes, classifies errors, and
+// retries after [ErrUnavailable]. It is safe for concurrent use.
 type Store struct {
 	Backend Backend
 
@@ -85,6 +68,9 @@ func (s Store) Retry(ctx context.Context, try func() error) error {
 	var failingSince time.Time
 	for pause := 50 * time.Millisecond; ; pause = min(2*pause, 2*time.Second) {
 		err := try()
+		if errors.Is(err, ErrRerouted) {
+			err = try()
+		}
 		if err != nil && ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -100,11 +86,30 @@ func (s Store) Retry(ctx context.Context, try func() error) error {
 		if s.Retrying != nil {
 			s.Retrying(err)
 		}
-		if err := ctxtime.Sleep(ctx, pause); err != nil {
+		if err := ctxtime.Sleep(ctx, pause-rand.N(pause/4)); err != nil {
 			return err
 		}
 	}
 }
+
+// Do runs a request to the back end. It aborts the request after a stall, classifies its error, and
+// retries it like [Store.Retry].
+func (s Store) Do(ctx context.Context, request func(context.Context) error) error {
+	return s.Retry(ctx, func() error {
+		w := newWatchdog(ctx)
+		return w.stop(request(w.ctx))
+	})
+}
+
+// Progress records that the request with this context has not stalled. A back end calls it while it
+// sends buffered data.
+func Progress(ctx context.Context) {
+	if w, ok := ctx.Value(watchdogKey{}).(*watchdog); ok && ctx.Err() == nil {
+		w.reset()
+	}
+}
+
+type watchdogKey struct{}
 
 // A watchdog cancels a request's context when the request has stalled.
 type watchdog struct {
@@ -115,20 +120,20 @@ type watchdog struct {
 
 func newWatchdog(ctx context.Context) *watchdog {
 	w := &watchdog{}
-	w.ctx, w.cancel = context.WithCancelCause(ctx)
+	w.ctx, w.cancel = context.WithCancelCause(context.WithValue(ctx, watchdogKey{}, w))
 	w.timer = time.AfterFunc(stallTimeout, func() { w.cancel(errStalled) })
 	return w
 }
 
 func (w *watchdog) reset() { w.timer.Reset(stallTimeout) }
 
-// stop ends the request. It returns err, or errStalled if the watchdog caused err.
+// stop ends the request. It returns the classified err, or errStalled if the watchdog caused err.
 func (w *watchdog) stop(err error) error {
 	w.timer.Stop()
 	if w.cancel(nil); err != nil && context.Cause(w.ctx) == errStalled {
 		return errStalled
 	}
-	return err
+	return Classify(err)
 }
 
 // Has reports whether the store has a blob. An object of the wrong size does not count, because
@@ -198,16 +203,32 @@ func (u *uploadReader) Read(p []byte) (int, error) {
 
 // List returns the complete blobs below a path.
 func (s Store) List(ctx context.Context, path string) (keys []string, err error) {
-	err = s.Retry(ctx, func() error {
-		keys = nil
-		w := newWatchdog(ctx)
-		return w.stop(s.Backend.List(w.ctx, path, func(o Object) {
-			if w.reset(); RefOf(o.Key).Size() == o.Size {
-				keys = append(keys, o.Key)
-			}
-		}))
+	err = s.Walk(ctx, path, func(o Object) {
+		if RefOf(o.Key).Size() == o.Size {
+			keys = append(keys, o.Key)
+		}
 	})
 	return keys, err
+}
+
+// Walk yields each object below a path once, even if the listing has to be repeated.
+func (s Store) Walk(ctx context.Context, path string, yield func(Object)) error {
+	seen := map[[16]byte]bool{} // hashes, because a store can have millions of long keys
+	return s.Do(ctx, func(ctx context.Context) error {
+		return s.Backend.List(ctx, path, func(o Object) {
+			Progress(ctx)
+			sum := sha256.Sum256([]byte(o.Key))
+			if id := [16]byte(sum[:]); !seen[id] {
+				seen[id] = true
+				yield(o)
+			}
+		})
+	})
+}
+
+// Delete removes an object. A missing object is not an error.
+func (s Store) Delete(ctx context.Context, key string) error {
+	return s.Do(ctx, func(ctx context.Context) error { return s.Backend.Delete(ctx, key) })
 }
 
 // Open starts to download a blob. The reader resumes after a broken connection, and returns
@@ -228,6 +249,14 @@ func (s Store) ReadAll(ctx context.Context, key string, limit int64) ([]byte, er
 	if size := RefOf(key).Size(); size > limit {
 		return nil, fmt.Errorf("blob %s: %w: at most %d bytes are allowed", key, ErrMalformed, limit)
 	}
+	data, err := s.readAll(ctx, key)
+	if errors.Is(err, ErrMismatch) { // the damage may have happened in transit
+		return s.readAll(ctx, key)
+	}
+	return data, err
+}
+
+func (s Store) readAll(ctx context.Context, key string) ([]byte, error) {
 	r, err := s.Open(ctx, key)
 	if err != nil {
 		return nil, err
@@ -257,6 +286,7 @@ type download struct {
 	store  Store
 	key    string
 	offset int64
+	end    int64 // of a range; 0 means the end of the object
 
 	body     io.ReadCloser // nil between requests
 	watchdog *watchdog     // of the current request; paused while the caller is not reading
@@ -267,7 +297,7 @@ func (d *download) connect() error {
 		return nil
 	}
 	d.watchdog = newWatchdog(d.ctx)
-	body, err := d.store.Backend.Get(d.watchdog.ctx, d.key, d.offset)
+	body, err := GetRange(d.watchdog.ctx, d.store.Backend, d.key, d.offset, max(0, d.end-d.offset))
 	if err != nil {
 		return d.watchdog.stop(err)
 	}
@@ -277,6 +307,9 @@ func (d *download) connect() error {
 }
 
 func (d *download) Read(p []byte) (n int, err error) {
+	if d.end > 0 && d.offset >= d.end {
+		return 0, io.EOF
+	}
 	err = d.store.Retry(d.ctx, func() error {
 		if err := cmp.Or(d.ctx.Err(), d.connect()); err != nil {
 			return err
@@ -284,7 +317,10 @@ func (d *download) Read(p []byte) (n int, err error) {
 		d.watchdog.reset()
 		n, err = d.body.Read(p)
 		d.watchdog.timer.Stop()
-		if d.offset += int64(n); err == nil || err == io.EOF {
+		if d.offset += int64(n); err == io.EOF && d.offset < d.end {
+			return ErrMismatch // the object is truncated
+		}
+		if err == nil || err == io.EOF {
 			return err
 		}
 		err = d.watchdog.stop(err)

@@ -26,6 +26,9 @@ type Client struct {
 	route   atomic.Pointer[route]    // nil before the first request, and after a failed request
 	routing chan struct{}            // capacity 1; a cancellable mutex that is held while a route is chosen
 
+	// refused is the time at which the store last refused a direct request of this process.
+	refused atomic.Pointer[time.Time]
+
 	hadStore atomic.Bool // the latest settings that Watch received have a store
 
 	uncounted uncounted
@@ -36,6 +39,7 @@ type route struct {
 	blob.Backend
 	root      Location
 	transport *http.Transport // nil for direct access
+	expires   time.Time       // when direct access is tried again; zero if the route does not expire
 }
 
 func (r *route) close() {
@@ -141,11 +145,32 @@ func (c *Client) do(ctx context.Context, request func(blob.Backend) error) error
 	if err != nil {
 		return err
 	}
-	if err = request(r); err != nil && !errors.Is(err, blob.ErrNotFound) && ctx.Err() == nil && c.route.CompareAndSwap(r, nil) {
+	err = blob.Classify(request(r.Backend))
+	if err == nil || errors.Is(err, blob.ErrNotFound) || ctx.Err() != nil {
+		return err
+	}
+	// A master may have more permissions. If the store refuses the master too, the master reports that.
+	refused := r.transport == nil && (errors.Is(err, blob.ErrDenied) || errors.Is(err, blob.ErrFull))
+	if refused {
+		c.refused.Store(new(time.Now()))
+	}
+	if c.route.CompareAndSwap(r, nil) {
 		r.close()
+	}
+	if !refused {
+		return err
+	}
+	if next, routeErr := c.currentRoute(ctx); routeErr == nil && next.transport != nil {
+		return fmt.Errorf("%w: %v", blob.ErrRerouted, err)
+	}
+	if errors.Is(err, blob.ErrDenied) { // a master with more permissions may be restarting
+		return blob.Unavailable(err)
 	}
 	return err
 }
+
+// detourTime is how long a process uses a master after the store has refused a direct request.
+const detourTime = 10 * time.Minute
 
 func (c *Client) currentRoute(ctx context.Context) (*route, error) {
 	settings, err := c.Require(ctx)
@@ -159,15 +184,22 @@ func (c *Client) currentRoute(ctx context.Context) (*route, error) {
 		return nil, context.Cause(ctx)
 	}
 	root := settings.root()
-	if r := c.route.Load(); r != nil && r.root == root {
+	if r := c.route.Load(); r != nil && r.root == root && (r.expires.IsZero() || time.Now().Before(r.expires)) {
 		return r, nil
+	}
+	if at := c.refused.Load(); at != nil && time.Since(*at) < detourTime {
+		r := &route{root: root, expires: at.Add(detourTime)}
+		if c.withSession(ctx, func(s *coordinator.Session) error { return c.routeThroughMaster(ctx, s, r) }) == nil {
+			c.route.Swap(r).close()
+			return r, nil
+		}
 	}
 	r := &route{root: root}
 	var directErr error
 	if r.Backend, directErr = openBackend(ctx, root, false); directErr != nil {
 		err = c.withSession(ctx, func(s *coordinator.Session) error { return c.routeThroughMaster(ctx, s, r) })
 		if err != nil && root.isS3() && OpenS3 != nil {
-			return nil, blob.Unavailable(directErr)
+			return nil, blob.Unavailable(fmt.Errorf("%s; direct access: %s", blob.Detail(err), blob.Detail(directErr)))
 		}
 		if err != nil {
 			return nil, blob.Unavailable(err)
@@ -227,9 +259,14 @@ func (c *Client) Put(ctx context.Context, key string, size int64, r io.Reader) e
 }
 
 // Get implements [blob.Backend].
-func (c *Client) Get(ctx context.Context, key string, offset int64) (r io.ReadCloser, err error) {
+func (c *Client) Get(ctx context.Context, key string, offset int64) (io.ReadCloser, error) {
+	return c.GetRange(ctx, key, offset, 0)
+}
+
+// GetRange implements [blob.RangeBackend].
+func (c *Client) GetRange(ctx context.Context, key string, offset, length int64) (r io.ReadCloser, err error) {
 	err = c.do(ctx, func(b blob.Backend) error {
-		r, err = b.Get(ctx, key, offset)
+		r, err = blob.GetRange(ctx, b, key, offset, length)
 		return err
 	})
 	return r, err

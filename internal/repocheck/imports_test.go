@@ -58,8 +58,8 @@ var importRules = []struct{ packages, mayImport, reason string }{
 var restrictedImports = []struct{ importPath, importedBy, reason string }{
 	{"github.com/go-zookeeper/zk", "coordinator/...", "the coordinator wraps the ZooKeeper client"},
 	{"github.com/urfave/cli/v2", "cmd/...", "only the program parses command lines"},
-	{"github.com/minio/minio-go/v7", "internal/blob/s3", "the S3 back end wraps the S3 client"},
-	{module + "/internal/blob/s3", "cmd/mw", "a program that imports only package mw must not link S3"},
+	{"github.com/minio/minio-go/v7", "internal/blob/s3/...", "the S3 back end wraps the S3 client"},
+	{module + "/internal/blob/s3", "cmd/mw internal/blob/s3/s3test", "a program that imports only package mw must not link S3"},
 	{"time/tzdata", "cmd/mw", "each program decides whether to embed the time zone database"},
 	{module + "/internal/ops", "cmd/... web top internal/...", "operations are for front ends"},
 	{module + "/zkserver/certs/certstest", "", "only tests may generate certificates"},

@@ -30,7 +30,10 @@ func TestMain(m *testing.M) {
 // Only the IAM provider contacts a metadata service. This test inspects the chain without using it.
 func TestMetadataServiceIsOffInTests(t *testing.T) {
 	hasIAM := func() bool {
-		return slices.ContainsFunc(providers(), func(p credentials.Provider) bool { _, is := p.(*credentials.IAM); return is })
+		return slices.ContainsFunc(credentialSources(), func(s credentialSource) bool {
+			_, is := s.Provider.(*credentials.IAM)
+			return is
+		})
 	}
 	if hasIAM() {
 		t.Error("the credential chain of tests includes the metadata service")
