@@ -6,8 +6,10 @@ import (
 	"fmt"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/dependency"
+	"github.com/mwqueue/mw/internal/jsonfields"
 	"github.com/mwqueue/mw/internal/retries/lookup"
 	"github.com/mwqueue/mw/internal/workflow"
 	"github.com/mwqueue/mw/master/board"
@@ -17,7 +19,7 @@ import (
 // fanOut turns a task into an array, with one element for each item in the result of its
 // [task.EachItem] dependency. It stores the values, and then rewrites the spec. Without items, the task
 // is done.
-func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, version int32) (board.JobResult, error) {
+func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, stored coordinator.Got) (board.JobResult, error) {
 	source := spec.Source(task.EachItem)
 	o, err := j.retries.Outcome(ctx, j.s, source, lookup.Everything)
 	var f task.Finished
@@ -35,6 +37,8 @@ func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, versi
 		return fail("it is an array or a workflow, but the items must come from a single task")
 	case f.Status != task.StatusDone || f.Last.Outcome == "" || f.Last.ResultBytes > 0 && f.Last.Artifacts.Result == "":
 		return fail("the result is no longer stored; run that task again")
+	case f.Last.ResultMasked:
+		return fail(attempts.MaskedResultWarning + "; use a secret that does not occur in the items, and run that task again")
 	case f.Last.ResultBytes > maxFanOutBytes:
 		return fail(fmt.Sprintf("it has %d bytes, but at most %d MiB are allowed; list file names instead of their contents", f.Last.ResultBytes, maxFanOutBytes>>20))
 	}
@@ -65,7 +69,7 @@ func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, versi
 		return board.JobResult{}, err
 	}
 	spec = key.SealFanOut(spec, workflow.WithArray(spec, &shape), values)
-	if err = j.storeArray(ctx, id, spec, values, version); isDefinite(err) {
+	if err = j.storeArray(ctx, id, spec, values, stored); isDefinite(err) {
 		return fail(err)
 	}
 	return board.JobResult{}, err
@@ -84,8 +88,8 @@ func (j jobRunner) loadResult(ctx context.Context, a task.Attempt) ([]byte, erro
 
 // storeArray writes a fan-out's values, which may not fit into one transaction, and then its new spec. Each
 // write requires the old spec, so no value changes once the task is an array.
-func (j jobRunner) storeArray(ctx context.Context, id task.ID, spec task.Spec, values [][]byte, version int32) error {
-	unchanged := coordinator.CheckOp(task.Path(id), version)
+func (j jobRunner) storeArray(ctx context.Context, id task.ID, spec task.Spec, values [][]byte, old coordinator.Got) error {
+	unchanged := coordinator.CheckOp(task.Path(id), old.Stat.Version)
 	for _, z := range workflow.ElementZnodes(id, spec.Array.Count, values, nil) {
 		err := j.term.Write(ctx, unchanged, createOp(z.Path, z.Data))
 		if errors.Is(err, coordinator.ErrNodeExists) { // An earlier job was interrupted.
@@ -95,5 +99,6 @@ func (j jobRunner) storeArray(ctx context.Context, id task.ID, spec task.Spec, v
 			return err
 		}
 	}
-	return j.term.Write(ctx, coordinator.SetOp(task.Path(id), spec.Encode(), version))
+	data := jsonfields.KeepUnknown[task.Spec](old.Bytes, spec.Encode())
+	return j.term.Write(ctx, coordinator.SetOp(task.Path(id), data, old.Stat.Version))
 }

@@ -81,7 +81,7 @@ func (j jobRunner) advance(ctx context.Context, job board.Job) (board.JobResult,
 	case err != nil:
 		return ending(task.StatusFailed, "%v", err), nil
 	case spec.AwaitsItems():
-		return j.fanOut(ctx, id, spec, data.Stat.Version)
+		return j.fanOut(ctx, id, spec, data)
 	case spec.Workflow == nil:
 		return board.JobResult{}, nil
 	case manifest.Err == nil:

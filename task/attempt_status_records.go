@@ -32,6 +32,9 @@ type Attempt struct {
 	Result      Tail `json:"result,omitempty"`
 	ResultBytes int  `json:"result_bytes,omitempty"`
 
+	// ResultMasked is true if the worker replaced the value of a secret in the result.
+	ResultMasked bool `json:"result_masked,omitempty"`
+
 	// CPUMillis is the user and system time of the command and its descendants, in milliseconds.
 	// PeakMemory is their peak resident memory, in bytes. It is 0 if the attempt was not measured,
 	// for example because it ran a Go handler.
@@ -178,6 +181,7 @@ func (a *Attempt) appendTo(b []byte) []byte {
 	o.number("stderr_bytes", a.StderrBytes)
 	o.tail("result", a.Result)
 	o.number("result_bytes", int64(a.ResultBytes))
+	o.flag("result_masked", a.ResultMasked)
 	o.number("cpu_ms", a.CPUMillis)
 	o.number("peak_memory", a.PeakMemory)
 	o.text("warning", a.Warning)

@@ -6,11 +6,15 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 	"unicode/utf8"
+
+	"github.com/mwqueue/mw/internal/jsonfields"
 )
 
 // Finished is the history's record of a task whose znodes have been deleted.
@@ -37,6 +41,9 @@ const (
 
 	// maxFinishedResult is the size of the largest result that the history keeps.
 	maxFinishedResult = 1 << 10
+
+	// maxFinishedUnknown limits the total size of a record's unknown fields.
+	maxFinishedUnknown = 8 << 10
 
 	// maxFinishedText limits every other string in a history record except the spec. maxFinishedKey
 	// limits the idempotency key in a shortened spec.
@@ -78,7 +85,10 @@ func (a *Attempt) dropResult() { a.Result, a.ResultBytes = nil, max(a.ResultByte
 // sizes returns only the fields that show which data the attempt had, so that readers do not mistake
 // dropped data for empty data.
 func (a Attempt) sizes() Attempt {
-	return Attempt{ResultBytes: a.ResultBytes, StdoutBytes: a.StdoutBytes, StderrBytes: a.StderrBytes, Files: a.Files, Artifacts: a.Artifacts, Elements: a.Elements}
+	return Attempt{
+		ResultBytes: a.ResultBytes, ResultMasked: a.ResultMasked, StdoutBytes: a.StdoutBytes, StderrBytes: a.StderrBytes,
+		Files: a.Files, Artifacts: a.Artifacts, Elements: a.Elements,
+	}
 }
 
 // Known returns the task's spec as stored in the history. The second result is true if the spec was
@@ -257,13 +267,32 @@ func (h *History) Having(text string) []Finished {
 
 // Add stores f, reduced by [Finished.Short], replacing any record with the same ID. It panics if
 // the task belongs to another block.
-func (h *History) Add(f Finished) {
+//
+// The unknown fields of a replaced record are preserved.
+func (h *History) Add(f Finished) { h.AddFrom(f, nil) }
+
+// AddFrom is like [History.Add]. It also preserves the unknown fields in the data of the last attempt's znode.
+func (h *History) AddFrom(f Finished, attempt []byte) {
 	seq, ok := ParseSeq(string(f.ID))
 	if !ok || HistoryOf(seq) != h.n {
 		panic("task: " + string(f.ID) + " does not belong to history block " + strconv.Itoa(int(h.n)))
 	}
 	f.shorten()
-	h.lines[seq%HistoryBlock] = f.encode()
+	line := &h.lines[seq%HistoryBlock]
+	old := *line
+	if len(attempt) > 0 && !isPlainAttempt(attempt) {
+		old = slices.Concat([]byte(`{"last":`), attempt, []byte("}"))
+	}
+	*line = f.encode()
+	if whole := jsonfields.KeepUnknown[Finished](old, *line); len(whole) <= len(*line)+maxFinishedUnknown {
+		*line = whole
+	}
+}
+
+// isPlainAttempt reports whether an attempt record certainly has no unknown fields. It does not allocate.
+func isPlainAttempt(data []byte) bool {
+	declared := jsonfields.Of(reflect.TypeFor[Attempt]())
+	return scanFields(data, func(name, value []byte) bool { return declared[string(name)] != nil && value[0] != '{' })
 }
 
 // zeroLast is the field that a history line omits if the task has no attempt.
@@ -308,7 +337,7 @@ func (h *History) Delete(task Seq) {
 
 // Encode returns the block's znode data, which is at most 448 KiB compressed and 4 MiB
 // decompressed. To stay within these limits, it first drops outputs, then large specs and results,
-// and finally all specs and attempts.
+// then all specs and attempts, and finally unknown fields.
 func (h *History) Encode() []byte {
 	data := h.compress()
 	for _, shorten := range []func(*Finished){
@@ -317,6 +346,7 @@ func (h *History) Encode() []byte {
 		func(f *Finished) { f.Last.dropResult() },
 		func(f *Finished) { f.shortenSpec(256) },
 		func(f *Finished) { f.dropSpec(); f.Last = f.Last.sizes() },
+		func(f *Finished) { seq, _ := ParseSeq(string(f.ID)); h.Delete(seq) }, // Add then has no old record to preserve.
 	} {
 		if len(data) <= maxHistoryData && h.textLen() <= maxHistoryText {
 			break

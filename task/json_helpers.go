@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"time"
 	"unicode/utf8"
+
+	"github.com/mwqueue/mw/internal/jsonfields"
 )
 
 func isJSONObject(data []byte) bool {
@@ -43,8 +45,8 @@ func encodeJSON(v any) []byte {
 
 // updateJSON merges the record v into an existing JSON object, and returns the result. It first
 // deletes the named fields from the object, so that the zero fields that v omits are cleared. The
-// object's other fields are preserved.
-func updateJSON(old []byte, v any, names ...string) []byte {
+// object's other fields are preserved, and so are the unknown fields of nested objects.
+func updateJSON[T any](old []byte, v T, names ...string) []byte {
 	fields := make(map[string]json.RawMessage)
 	if isJSONObject(old) {
 		_ = json.Unmarshal(old, &fields)
@@ -53,7 +55,7 @@ func updateJSON(old []byte, v any, names ...string) []byte {
 		delete(fields, name)
 	}
 	_ = json.Unmarshal(encodeJSON(v), &fields)
-	return encodeJSON(fields)
+	return jsonfields.KeepUnknown[T](old, encodeJSON(fields))
 }
 
 // Duration is a time.Duration that is encoded in JSON as a number of seconds. Decoding also accepts

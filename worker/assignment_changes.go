@@ -8,6 +8,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/attempts"
+	"github.com/mwqueue/mw/internal/jsonfields"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -122,7 +123,7 @@ func tryMarkStarted(ctx context.Context, s assignmentClient, path string, starte
 		if task.ParseAssignment(data) == started {
 			return nil
 		}
-		stat, err = s.Set(ctx, path, started.Encode(), stat.Version)
+		stat, err = s.Set(ctx, path, jsonfields.KeepUnknown[task.Assignment](data, started.Encode()), stat.Version)
 	}
 	if errors.Is(err, coordinator.ErrNoNode) || err == nil && stat.Czxid != fence {
 		return ErrMoved

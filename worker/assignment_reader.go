@@ -151,6 +151,7 @@ func (r reader) onAssignment(g *pendingRead, got coordinator.Got) error {
 	if isUnit {
 		a.task = elements.Task.TaskID()
 		a.unit = &unit{assigned: turns.Assigned{Unit: elements, Instance: r.instance, Tree: r.tree, Record: array.ParseAssignment(got.Bytes), Fence: a.fence}}
+		a.unit.assigned.Data = string(got.Bytes)
 	}
 	if of, isShare := gang.CutShare(string(id)); isShare {
 		a.task, a.isShare, a.first = task.ID(of), true, gang.ParseShare(got.Bytes).First

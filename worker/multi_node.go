@@ -16,6 +16,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/internal/gang"
+	"github.com/mwqueue/mw/internal/jsonfields"
 	"github.com/mwqueue/mw/internal/step"
 	"github.com/mwqueue/mw/task"
 )
@@ -202,7 +203,7 @@ func updateShare(ctx context.Context, a *attempt, path string, change func(*gang
 		if err == nil {
 			s := gang.ParseShare(data)
 			change(&s)
-			_, err = a.session.Set(ctx, path, s.Encode(), stat.Version)
+			_, err = a.session.Set(ctx, path, jsonfields.KeepUnknown[gang.Share](data, s.Encode()), stat.Version)
 		}
 		if !errors.Is(err, coordinator.ErrBadVersion) && (!attempts.IsTemporary(err) || pause.Wait(ctx) != nil) {
 			return err

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/internal/parent"
 	"github.com/mwqueue/mw/internal/step"
 	"github.com/mwqueue/mw/task"
@@ -235,7 +236,7 @@ func (w *Worker) run(ctx context.Context, a *attempt) (task.Attempt, error) {
 	if err != nil {
 		return r, err
 	}
-	a.maskRecord(&r)
+	attempts.MaskRecord(a.mask, &r)
 	w.storeOutput(live, a, &r)
 	r.Worker = a.instance
 	// Record where to fetch the output, unless the attempt succeeded without output or files.

@@ -12,7 +12,6 @@ import (
 	"github.com/mwqueue/mw/internal/mask"
 	"github.com/mwqueue/mw/internal/seal"
 	"github.com/mwqueue/mw/internal/secret"
-	"github.com/mwqueue/mw/task"
 )
 
 // A grant holds what an attempt may use because of its spec and its owner.
@@ -90,11 +89,6 @@ func (a *attempt) decryptEnvironment(ctx context.Context) error {
 }
 
 func (g *grant) secretValues() []string { return slices.Collect(maps.Values(g.secrets)) }
-
-// maskRecord masks the parts of a record that do not come from the output streams.
-func (g *grant) maskRecord(r *task.Attempt) {
-	r.Result, r.Error = g.mask.Bytes(r.Result), g.mask.Excerpt(r.Error)
-}
 
 // acceptsValues reports whether a block of array values may run with the attempt's grant.
 func (a *attempt) acceptsValues(block int, sum [32]byte) bool {

@@ -249,6 +249,9 @@ type ElementResult struct {
 
 	// ResultMissing is true if the element may have a result that is not available.
 	ResultMissing bool `json:"result_missing,omitempty"`
+
+	// ResultMasked is as in [task.Attempt].
+	ResultMasked bool `json:"result_masked,omitempty"`
 }
 
 // RecordMissing reports whether the element ran, but no worker provided its exit code and duration.
@@ -272,7 +275,7 @@ func (d Direct) ElementResults(ctx context.Context, s Selection, read func(Eleme
 			Value: row.Value, State: cmp.Or(string(row.Status), submit.StateWaiting), Result: row.Result, ResultMissing: row.ResultMissing,
 		}
 		if a := row.Record; a != nil {
-			r.Exit, r.Worker = exitCode(*a), a.Worker
+			r.Exit, r.Worker, r.ResultMasked = exitCode(*a), a.Worker, a.ResultMasked
 			r.CPUMillis, r.PeakMemory, r.Needs = a.CPUMillis, a.PeakMemory, s.array.Spec.Needs
 			r.Seconds = new(math.Round(a.Ended.Sub(a.Started).Seconds()*1000) / 1000)
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/jsonfields"
 	"github.com/mwqueue/mw/internal/lease"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -190,7 +191,8 @@ func (w *Worker) rangeOps(group []*report) (ops []coordinator.Op, _ array.Owed) 
 	}
 	owed, remains := first.elements.without(positions)
 	if ops[0] = coordinator.DeleteOp(w.path(first.job), first.elements.version); remains {
-		ops[0] = coordinator.SetOp(w.path(first.job), array.Assignment{Assignment: first.assigned, Owed: owed}.Encode(), first.elements.version)
+		data := array.Assignment{Assignment: first.assigned, Owed: owed}.Encode()
+		ops[0] = coordinator.SetOp(w.path(first.job), jsonfields.KeepUnknown[array.Assignment](first.data, data), first.elements.version)
 	}
 	if !first.hasStatus {
 		ops = append(ops, coordinator.CreateOp(array.PartPrefix(first.id()), part.Encode(), coordinator.Sequential))

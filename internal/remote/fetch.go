@@ -9,6 +9,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/attempts"
+	"github.com/mwqueue/mw/internal/jsonfields"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -327,11 +328,11 @@ func (j *job) startRecord() []byte {
 	a := j.assigned
 	a.Started, a.Alone = time.Now().UnixMilli(), a.Suspect()
 	if j.elements == nil {
-		return a.Encode()
+		return jsonfields.KeepUnknown[task.Assignment](j.data, a.Encode())
 	}
 	owed := j.elements.owed
 	owed.Begun = j.position + 1
-	return array.Assignment{Assignment: a, Owed: owed}.Encode()
+	return jsonfields.KeepUnknown[array.Assignment](j.data, array.Assignment{Assignment: a, Owed: owed}.Encode())
 }
 
 func (w *Worker) describe(j *job, now time.Time) api.Job {

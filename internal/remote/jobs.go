@@ -61,6 +61,7 @@ func parseJobID(text string) (id jobID, err error) {
 type job struct {
 	jobID
 	assigned  task.Assignment
+	data      []byte           // of the assignment
 	stat      coordinator.Stat // of the assignment
 	cancelled bool             // the assignment is a cancel marker, whose zxid is not the job's fence
 	elements  *elementRange    // nil unless the task is an array; shared by the jobs of one range
@@ -122,7 +123,7 @@ func (w *Worker) readJobs(ctx context.Context, names []string) ([]*job, error) {
 		}
 		name, cancelled := task.CutCancel(names[i])
 		a := task.ParseAssignment(got.Bytes)
-		jobs[i] = &job{jobID: jobID{task.ID(name), a.Attempt, got.Stat.Czxid, noElement}, assigned: a, stat: got.Stat, cancelled: cancelled}
+		jobs[i] = &job{jobID: jobID{task.ID(name), a.Attempt, got.Stat.Czxid, noElement}, assigned: a, data: got.Bytes, stat: got.Stat, cancelled: cancelled}
 		if u, _, ok := array.ParseUnit(name); ok && cancelled {
 			jobs[i].cancels = &u
 		} else if ok && u.Len() <= array.MaxUnit {

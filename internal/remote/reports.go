@@ -12,6 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/internal/webhook"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
@@ -109,7 +110,8 @@ func stopAtFailure(reports []*report) []*report {
 // newRecord converts a worker's report to an attempt record, and the blobs that the record refers to.
 func (w *Worker) newRecord(ctx context.Context, j *job, in api.JobReport) (task.Attempt, []upload, error) {
 	mask := j.newMask()
-	r := task.Attempt{Outcome: task.Outcome(in.Outcome), Result: mask.Bytes(in.Result), Error: mask.Excerpt(in.Error)}
+	r := task.Attempt{Outcome: task.Outcome(in.Outcome), Result: task.Tail(in.Result), Error: in.Error}
+	attempts.MaskRecord(mask, &r)
 	switch {
 	case j.fault != nil: // A secret was removed while the job ran, so the report cannot be masked.
 		return task.Attempt{Outcome: task.OutcomeFailed, Exit: exitCannotRun, Error: "the job's report was discarded: " + j.fault.Error()}, nil, nil

@@ -85,7 +85,7 @@ func (w *Worker) attachBlobs(ctx context.Context, j *job, r *task.Attempt, stdou
 			fail(fmt.Sprintf("; a larger result needs the blob store: %v", refusal))
 		}
 		if len(r.Stdout)+len(r.Stderr) < len(stdout)+len(stderr) {
-			r.Warning = fmt.Sprintf("only the end of the output was stored: %v", refusal)
+			r.Warning = strings.TrimPrefix(fmt.Sprintf("%s; only the end of the output was stored: %v", r.Warning, refusal), "; ")
 		}
 		return nil, nil
 	case len(r.Result) > blobstore.MaxValue:

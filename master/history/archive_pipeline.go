@@ -97,7 +97,7 @@ func (p *pipeline) sendBlock(ctx context.Context, tasks []*finished) (unsent []*
 			return tasks
 		}
 		for i := range s.tasks {
-			block.Add(s.tasks[i].record)
+			block.AddFrom(s.tasks[i].record, s.tasks[i].attempt)
 		}
 		data := block.Encode()
 		s.block = task.HistoryTotal{Tasks: block.Len(), Bytes: len(data)}

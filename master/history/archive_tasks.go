@@ -279,7 +279,7 @@ func (h *History) retireBatch(ctx context.Context, n task.Seq, tasks []*finished
 		total.Tasks -= block.Len()
 		total.Bytes -= len(data)
 		for _, t := range tasks {
-			block.Add(t.record)
+			block.AddFrom(t.record, t.attempt)
 		}
 		data = block.Encode()
 		b.block = task.HistoryTotal{Tasks: block.Len(), Bytes: len(data)}

@@ -19,6 +19,7 @@ type finished struct {
 	move       *board.Move
 	path       string // of the task's znode
 	record     task.Finished
+	attempt    []byte   // the data of the last attempt's znode
 	children   []string // names of the children to delete, with the status last
 	key        keys.Task
 	isArray    bool
@@ -156,7 +157,7 @@ func (h *History) readTask(ctx context.Context, f *finished, spec, attempt coord
 		return nil
 	}
 	last := f.record.Last
-	f.record = f.record.Short()
+	f.record, f.attempt = f.record.Short(), data
 	f.losesResult = losesResult(last, f.record.Last, parsed.Handler != "")
 	return nil
 }

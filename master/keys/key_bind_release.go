@@ -14,6 +14,7 @@ import (
 	"fmt"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/jsonfields"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -56,6 +57,8 @@ func bindKey(ctx context.Context, s *coordinator.Session, t Task, leaving bool) 
 		if was.Task != "" || !leaving {
 			return nil, nil
 		}
+		bound := jsonfields.KeepUnknown[task.Key](data, now.Encode())
+		return []coordinator.Op{coordinator.SetOp(path, bound, stat.Version)}, nil
 	case stat.Czxid > t.Stat.Czxid && (was.Task == t.ID || was.Task == ""): // a master created the key, or a newer task owns it
 		return nil, nil
 	default: // the key belongs to another task

@@ -16,6 +16,7 @@ type Assigned struct {
 	Instance string // the worker instance that owns the assignment
 	Tree     string // identifies the znode tree; see [output.Attempt]
 	Record   array.Assignment
+	Data     string // the encoded Record, whose unknown fields every report preserves
 
 	// Fence is the zxid that created the assignment, or 0 if the assignment was not read.
 	Fence int64

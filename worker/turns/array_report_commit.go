@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/jsonfields"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/output"
@@ -249,7 +250,12 @@ func (r *report) op() coordinator.Op {
 	case r.over:
 		return coordinator.DeleteOp(r.turn.path(), r.version)
 	}
-	return coordinator.SetOp(r.turn.path(), r.record.Encode(), r.version)
+	return coordinator.SetOp(r.turn.path(), r.data(), r.version)
+}
+
+// data returns the assignment's data after the report.
+func (r *report) data() []byte {
+	return jsonfields.KeepUnknown[array.Assignment]([]byte(r.turn.Data), r.record.Encode())
 }
 
 // reconcile rereads a report's znode after a lost reply or a rejection, and then completes or
@@ -270,7 +276,7 @@ func (s *Turns) reconcile(ctx context.Context, tree Tree, r *report, over func(*
 	case err != nil:
 		return err
 	case r.turn == nil || r.version == neverRead:
-	case !r.over && stat.Version != r.version && bytes.Equal(data, r.record.Encode()):
+	case !r.over && stat.Version != r.version && bytes.Equal(data, r.data()):
 		s.finish(r, s.committed(r, stat.Version), over)
 	default:
 		r.version = stat.Version

@@ -99,7 +99,7 @@ func (d *sender) attempt(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	r := record{webhook.ParseDelivery(data, stat.Czxid, stat.Ctime), webhook.Pending, path}
+	r := record{webhook.ParseDelivery(data, stat.Czxid, stat.Ctime), webhook.Pending, path, data}
 	if wait := time.Until(r.Next); wait > 0 {
 		d.retrying.Add(1)
 		err := ctxtime.Sleep(ctx, wait)

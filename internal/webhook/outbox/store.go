@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/jsonfields"
 	"github.com/mwqueue/mw/internal/webhook"
 )
 
@@ -80,7 +81,8 @@ func (st Store) Allow(ctx context.Context, host string, rotate bool) (secret str
 			return err
 		}
 		secret = fresh
-		_, err = s.Set(ctx, webhook.HostPath(host), encodeSecrets(old.Rotate(fresh, time.Now())), stat.Version)
+		data = jsonfields.KeepUnknown[webhook.Secrets](data, encodeSecrets(old.Rotate(fresh, time.Now())))
+		_, err = s.Set(ctx, webhook.HostPath(host), data, stat.Version)
 		return err
 	})
 	if err != nil {
@@ -186,6 +188,12 @@ type record struct {
 	webhook.Delivery
 	state webhook.State
 	path  string
+	data  []byte // as it was read
+}
+
+// Encode returns the record's new data.
+func (r record) Encode() []byte {
+	return jsonfields.KeepUnknown[webhook.Delivery](r.data, r.Delivery.Encode())
 }
 
 // moveOps returns the operations that store the record under another state.
@@ -219,7 +227,7 @@ func find(ctx context.Context, s *coordinator.Session, q Query) (found []record,
 			} else if got.Err != nil {
 				return nil, got.Err
 			}
-			r := record{webhook.ParseDelivery(got.Bytes, got.Stat.Czxid, got.Stat.Ctime), state, paths[i]}
+			r := record{webhook.ParseDelivery(got.Bytes, got.Stat.Czxid, got.Stat.Ctime), state, paths[i], got.Bytes}
 			if at, seen := index[r.ID]; seen {
 				found[at] = r
 			} else {

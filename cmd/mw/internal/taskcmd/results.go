@@ -1,6 +1,7 @@
 package taskcmd
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/csv"
@@ -14,6 +15,8 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/attempts"
+	"github.com/mwqueue/mw/internal/mask"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -105,8 +108,20 @@ func showResults(c *cli.Context, client ops.Queue, id task.ID, format string) er
 	if err == nil {
 		_, err = c.App.Writer.Write(result)
 	}
+	if err == nil && bytes.Contains(result, []byte(mask.Replacement)) {
+		err = noteMasking(c.Context, client, id)
+	}
 	if err == nil && c.Bool("usage") {
 		err = noteUsage(c.Context, client, id)
+	}
+	return err
+}
+
+// noteMasking prints a warning if masking has changed a task's result.
+func noteMasking(ctx context.Context, client ops.Queue, id task.ID) error {
+	t, err := client.Describe(ctx, id, ops.Lookups{})
+	if err == nil && t.Last.ResultMasked {
+		console.Notef("warning: %s: %s", id, attempts.MaskedResultWarning)
 	}
 	return err
 }
@@ -153,6 +168,9 @@ func (e elementSelection) results(c *cli.Context, format string) error {
 	if r.unknown > 0 {
 		console.Notef("the exit code, duration and worker of %d elements are unknown: no reachable worker has their records", r.unknown)
 	}
+	if r.masked > 0 {
+		console.Notef("warning: %s: %s; masked results: %d", r.firstMasked, attempts.MaskedResultWarning, r.masked)
+	}
 	if r.missing > 0 {
 		console.Notef("the result of %s is missing: the server does not store it, and no reachable worker has it; missing results: %d", r.firstMissing, r.missing)
 	}
@@ -174,6 +192,9 @@ type rowReader struct {
 
 	missing      int    // number of elements whose result is not available
 	firstMissing string // the first of those elements
+
+	masked      int // number of elements whose result was changed by masking
+	firstMasked string
 }
 
 // errStopIteration aborts the read when the consumer of the rows stops early.
@@ -189,6 +210,9 @@ func (r *rowReader) all(ctx context.Context) iter.Seq2[ops.ElementResult, error]
 			}
 			if row.ResultMissing {
 				r.missing, r.firstMissing = r.missing+1, cmp.Or(r.firstMissing, row.ID)
+			}
+			if row.ResultMasked {
+				r.masked, r.firstMasked = r.masked+1, cmp.Or(r.firstMasked, row.ID)
 			}
 			if stopped = !yield(row, nil); stopped {
 				return errStopIteration

@@ -1,0 +1,21 @@
+package attempts
+
+import (
+	"bytes"
+	"strings"
+
+	"github.com/mwqueue/mw/internal/mask"
+	"github.com/mwqueue/mw/task"
+)
+
+// MaskedResultWarning is the warning of an attempt whose result contained one of its secrets.
+const MaskedResultWarning = "the result contained the value of a secret, which was replaced with " + mask.Replacement
+
+// MaskRecord masks the result and the error of an attempt. Programs read the result, so a change to it is recorded.
+func MaskRecord(m *mask.Masker, r *task.Attempt) {
+	if masked := m.Bytes(r.Result); !bytes.Equal(masked, r.Result) {
+		r.Result, r.ResultMasked = masked, true
+		r.Warning = strings.TrimSuffix(MaskedResultWarning+"; "+r.Warning, "; ")
+	}
+	r.Error = m.Excerpt(r.Error)
+}
