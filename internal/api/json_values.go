@@ -3,9 +3,7 @@ package api
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/mwqueue/mw/internal/units"
@@ -13,16 +11,19 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// DecodeStrict decodes one JSON value. It rejects unknown fields and trailing data.
-func DecodeStrict(data []byte, to any) error {
-	dec := json.NewDecoder(bytes.NewReader(data))
-	dec.DisallowUnknownFields()
-	if err := dec.Decode(to); err != nil {
-		return err
+// A Result is the result that a remote worker reports. A string or {"base64":"…"} stands for its bytes. Any
+// other JSON value is stored as its text.
+type Result []byte
+
+// MarshalJSON implements [json.Marshaler].
+func (r Result) MarshalJSON() ([]byte, error) { return task.Tail(r).MarshalJSON() }
+
+// UnmarshalJSON implements [json.Unmarshaler].
+func (r *Result) UnmarshalJSON(data []byte) error {
+	if data[0] == '"' || data[0] == 'n' || isBinary(data) {
+		return (*task.Tail)(r).UnmarshalJSON(data)
 	}
-	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return errors.New("more data follows the JSON value")
-	}
+	*r = bytes.Clone(data)
 	return nil
 }
 

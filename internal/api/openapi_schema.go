@@ -49,7 +49,7 @@ func (s *schemas) customSchema(t reflect.Type) object {
 		return listOf(ofType("number", "null"))
 	case []byte:
 		return object{"type": "string", "contentEncoding": "base64"}
-	case json.RawMessage, task.Inline:
+	case json.RawMessage, task.Inline, Result:
 		return object{}
 	case Text:
 		return text

@@ -149,7 +149,7 @@ type Reports struct {
 type JobReport struct {
 	ID         string    `json:"id"`
 	Outcome    string    `json:"outcome" doc:"One of done, failed, snoozed, timed_out, expired, cancelled, interrupted and returned."`
-	Result     task.Tail `json:"result,omitempty" doc:"At most 64 MiB. Without a blob store, at most 64 KiB, or 1 KiB for an array element."`
+	Result     Result    `json:"result,omitempty" doc:"Text, bytes in base64, or any other JSON value. At most 64 MiB. Without a blob store, at most 64 KiB, or 1 KiB for an array element."`
 	Error      string    `json:"error,omitempty"`
 	Stdout     task.Tail `json:"stdout,omitempty" doc:"The complete output. Without a blob store, only its end is stored."`
 	Stderr     task.Tail `json:"stderr,omitempty"`

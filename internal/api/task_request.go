@@ -149,9 +149,9 @@ func (r TaskRequest) readRun(spec *task.Spec) error {
 		return nil
 	case bytes.HasPrefix(r.Run, []byte(`"`)):
 		spec.Interpreter = r.Shell
-		return json.Unmarshal(r.Run, &spec.Shell)
+		return cmp.Or(json.Unmarshal(r.Run, &spec.Shell), checkSurrogates(r.Run))
 	case bytes.HasPrefix(r.Run, []byte("[")):
-		return json.Unmarshal(r.Run, (*List)(&spec.Argv))
+		return cmp.Or(json.Unmarshal(r.Run, (*List)(&spec.Argv)), checkSurrogates(r.Run))
 	}
 	return errors.New(`a task needs "handler", or "run" with a command line or a list of arguments`)
 }
@@ -264,6 +264,7 @@ func packValues(all []json.RawMessage, isCommand bool) (blocks [][]byte, firsts 
 		if err = packed.Add(value); err == nil && isCommand {
 			var names, cells []string
 			names, cells, err = array.Columns(value)
+			err = cmp.Or(err, checkSurrogates(value))
 			if value[0] != '{' { // Only the fields of an object have names.
 				names = make([]string, len(cells))
 			}
@@ -321,8 +322,8 @@ type TaskOrBatch []TaskRequest
 // UnmarshalJSON implements [json.Unmarshaler].
 func (b *TaskOrBatch) UnmarshalJSON(data []byte) error {
 	if data[0] == '[' {
-		return DecodeStrict(data, (*[]TaskRequest)(b))
+		return decodeKnown(data, (*[]TaskRequest)(b))
 	}
 	*b = make(TaskOrBatch, 1)
-	return DecodeStrict(data, &(*b)[0])
+	return decodeKnown(data, &(*b)[0])
 }

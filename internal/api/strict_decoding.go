@@ -1,0 +1,221 @@
+package api
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"reflect"
+	"slices"
+	"strconv"
+	"unicode"
+	"unicode/utf16"
+
+	"github.com/mwqueue/mw/internal/jsonfields"
+	"github.com/mwqueue/mw/internal/lazyregexp"
+	"github.com/mwqueue/mw/task"
+)
+
+// maxNesting limits the depth of a request. Values that mw does not interpret, such as a handler's
+// argument, do not count.
+const maxNesting = 16
+
+// DecodeStrict decodes one JSON value. It rejects everything that encoding/json would drop or change:
+// unknown and repeated fields, trailing data, null in place of a list item, surplus items of a pair, and
+// strings that are not Unicode.
+func DecodeStrict(data []byte, to any) error {
+	if err := decodeKnown(data, to); err != nil {
+		return err
+	}
+	return lossCheck{}.value(reflect.TypeOf(to).Elem(), bytes.TrimSpace(data))
+}
+
+// decodeKnown decodes one JSON value. It rejects unknown fields and trailing data.
+func decodeKnown(data []byte, to any) error {
+	dec := json.NewDecoder(bytes.NewReader(data))
+	dec.DisallowUnknownFields()
+	if err := dec.Decode(to); err != nil {
+		return err
+	}
+	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
+		return errors.New("more data follows the JSON value")
+	}
+	return nil
+}
+
+// A lossCheck compares valid JSON with the type that has decoded it.
+type lossCheck struct {
+	depth int
+
+	// anyText permits unpaired surrogates. A worker's report must not be refused for a character in an
+	// error message.
+	anyText bool
+}
+
+func (c lossCheck) value(t reflect.Type, data []byte) error {
+	if c.depth++; c.depth > maxNesting {
+		return fmt.Errorf("the value is nested more than %d levels deep", maxNesting)
+	}
+	switch t = jsonfields.Indirect(t); t {
+	case reflect.TypeFor[json.RawMessage]():
+		return nil
+	case reflect.TypeFor[Fetch](), reflect.TypeFor[Reports](), reflect.TypeFor[Heartbeat]():
+		c.anyText = true
+	case reflect.TypeFor[task.Tail](), reflect.TypeFor[task.Stdin]():
+		if data[0] == '{' && !isBinary(data) {
+			return fmt.Errorf(`got %.40s, want a string or {"base64":"…"}`, data)
+		}
+	case reflect.TypeFor[TaskOrBatch]():
+		if data[0] == '{' {
+			t = t.Elem()
+		}
+	}
+	switch kind := t.Kind(); {
+	case data[0] == '"' && !c.anyText:
+		return checkSurrogates(data)
+	case data[0] == '{' && kind == reflect.Struct:
+		return c.fields(t, data)
+	case data[0] == '{' && kind == reflect.Map:
+		return c.entries(t.Elem(), data)
+	case data[0] == '[' && (kind == reflect.Slice || kind == reflect.Array) && t.Elem().Kind() != reflect.Uint8:
+		return c.items(t, data)
+	}
+	return nil
+}
+
+func (c lossCheck) fields(t reflect.Type, data []byte) error {
+	declared, seen, hasEmpty := jsonfields.Of(t), make([]string, 0, 16), false
+	for name, value := range jsonfields.Members(data) {
+		name, field := declared.Find(name)
+		if field == nil { // The type has its own encoding.
+			continue
+		}
+		if slices.Contains(seen, name) {
+			return fmt.Errorf("field %q is given more than once", name)
+		}
+		if err := c.value(field, value); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		seen, hasEmpty = append(seen, name), hasEmpty || isEmptyList(value)
+	}
+	if hasEmpty {
+		return checkEmptyLists(t, maps.Collect(jsonfields.Members(data)))
+	}
+	return nil
+}
+
+func (c lossCheck) entries(t reflect.Type, data []byte) error {
+	seen := make(map[string]bool)
+	for name, value := range jsonfields.Members(data) {
+		if seen[name] {
+			return fmt.Errorf("%.80q is given more than once; names must be unique", name)
+		}
+		seen[name] = true
+		if err := c.item(t, value); err != nil {
+			return fmt.Errorf("%.80q: %w", name, err)
+		}
+	}
+	return nil
+}
+
+func (c lossCheck) items(list reflect.Type, data []byte) error {
+	n := 0
+	for value := range jsonfields.Items(data) {
+		n++
+		if err := c.item(list.Elem(), value); err != nil {
+			return fmt.Errorf("item %d: %w", n, err)
+		}
+	}
+	if list.Kind() == reflect.Array && n != list.Len() {
+		return fmt.Errorf("got %d items, want %d", n, list.Len())
+	}
+	return nil
+}
+
+// item checks a value in a list or a map, where null would become "" or 0.
+func (c lossCheck) item(t reflect.Type, data []byte) error {
+	nullable := []reflect.Kind{reflect.Pointer, reflect.Slice, reflect.Map, reflect.Interface}
+	if data[0] == 'n' && !slices.Contains(nullable, t.Kind()) {
+		return errors.New("got null; give a value, or omit the entry")
+	}
+	return c.value(t, data)
+}
+
+// isEmptyList reports whether a value is [] or null, which is how some languages encode an empty list.
+func isEmptyList(value []byte) bool {
+	return string(value) == "null" || bytes.HasPrefix(value, []byte("[")) && bytes.TrimSpace(value[1:])[0] == ']'
+}
+
+// elementReference matches the parts of a command that only make sense in a job array.
+var elementReference = lazyregexp.New(`(^|[^$])\{[\w#%./-]*\}|MW_INDEX|MW_ARG_`)
+
+// checkEmptyLists rejects an empty list of elements where an absent list would mean one task, or all elements.
+func checkEmptyLists(t reflect.Type, fields map[string][]byte) error {
+	var alternatives []string
+	nullIsAbsent := false
+	switch run := fields["run"]; t {
+	case reflect.TypeFor[ElementFilter]():
+		if bytes.HasPrefix(fields["positions"], []byte("[")) { // Empty positions select no element.
+			return nil
+		}
+		alternatives = []string{"select", "positions"}
+	case reflect.TypeFor[TaskRequest]():
+		// Generated clients send null for every unset field. That is harmless if the task needs no value.
+		isHandler := bytes.HasPrefix(fields["handler"], []byte(`"`)) && len(fields["handler"]) > len(`""`)
+		alternatives = []string{"values", "array", "each-from"}
+		nullIsAbsent = run != nil && (isHandler || !elementReference().Match(run))
+	}
+	if slices.ContainsFunc(alternatives, func(name string) bool { return fields[name] != nil && !isEmptyList(fields[name]) }) {
+		return nil
+	}
+	for _, name := range alternatives {
+		if value := fields[name]; value != nil && (value[0] == '[' || !nullIsAbsent) {
+			return fmt.Errorf("%q is empty; give at least one element, or omit the field", name)
+		}
+	}
+	return nil
+}
+
+// isBinary reports whether a JSON value has the form {"base64":"…"}.
+func isBinary(data []byte) (binary bool) {
+	for name, value := range jsonfields.Members(data) {
+		if binary || name != "base64" || value[0] != '"' {
+			return false
+		}
+		binary = true
+	}
+	return binary
+}
+
+// checkSurrogates rejects half of a UTF-16 surrogate pair in valid JSON, which would be decoded as U+FFFD.
+// Python writes such escapes for file names that are not UTF-8.
+func checkSurrogates(data []byte) error {
+	const escapeLength = len(`\u0000`)
+	for {
+		at := bytes.IndexByte(data, '\\')
+		if at < 0 {
+			return nil
+		}
+		data = data[at:]
+		switch unit := escapedUnit(data); {
+		case !utf16.IsSurrogate(unit):
+			data = data[len(`\n`):]
+		case utf16.DecodeRune(unit, escapedUnit(data[escapeLength:])) == unicode.ReplacementChar:
+			return fmt.Errorf("%s is not a Unicode character; send text as UTF-8", data[:escapeLength])
+		default:
+			data = data[2*escapeLength:]
+		}
+	}
+}
+
+// escapedUnit returns the value of the \u escape at the start of data, or 0.
+func escapedUnit(data []byte) rune {
+	hex, ok := bytes.CutPrefix(data, []byte(`\u`))
+	if !ok {
+		return 0
+	}
+	unit, _ := strconv.ParseUint(string(hex[:4]), 16, 16)
+	return rune(unit)
+}
