@@ -250,6 +250,17 @@ func testTaskActions(c *cluster, p *tab, word string) {
 	p.use("Delete")
 	p.confirm("Deleted task")
 
+	// JSON.parse would change each of these fields.
+	const argument = `{"order":1234567890123456789,"rate":1.0,"2":"\"}","1":[]}`
+	p.use("body: New task")
+	p.fill("Command line", argument, "Handler", "refund")
+	p.use("Submit")
+	p.shows("refund(" + argument + ")")
+	p.use("Edit a copy")
+	p.fill("Handler", "repay")
+	p.use("Submit")
+	p.shows("repay(" + argument + ")")
+
 	p.use("body: New task")
 	p.fill("Command line", "echo {} >$MW_RESULT", "Values of a job array", "red\ngreen")
 	p.use("Submit")

@@ -1,4 +1,5 @@
 // The client of the HTTP API, and the signed-in user.
+import {encodeRequest, parseResponse} from './json.js';
 import {queryString} from './router.js';
 
 const storageKey = 'mw-token ' + location.pathname; // Several clusters can share an origin behind a proxy.
@@ -39,7 +40,7 @@ export async function send(method, path, {params, body, signal, headers, base = 
   let response;
   try {
     response = await fetch(base + path + queryString(params), {
-      method, signal, body: body === undefined ? undefined : JSON.stringify(body),
+      method, signal, body: body === undefined ? undefined : encodeRequest(body),
       headers: {...session.token && {Authorization: 'Bearer ' + session.token}, ...body !== undefined && {'Content-Type': 'application/json'}, ...headers},
     });
   } catch (error) {
@@ -55,7 +56,7 @@ export async function send(method, path, {params, body, signal, headers, base = 
 
 export async function call(method, path, options) {
   const response = await send(method, path, options);
-  return response.status === 204 ? null : response.json();
+  return response.status === 204 ? null : parseResponse(await response.text());
 }
 
 export const get = (path, params, signal) => call('GET', path, {params, signal});
@@ -68,7 +69,7 @@ export async function stream(method, path, options, onItem) {
       const lines = (pending + chunk.value).split('\n');
       pending = lines.pop();
       for (const line of lines.filter(Boolean)) {
-        const frame = JSON.parse(line);
+        const frame = parseResponse(line);
         if (frame.error) throw new APIError(frame.error);
         if (frame.end) return frame.end;
         if (onItem(frame.item) === false) return null;

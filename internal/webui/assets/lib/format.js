@@ -68,13 +68,4 @@ export const lastLine = text => excerpt(text).trim().split(/[\r\n]/).pop();
 // excerpt prepares an error for display: it removes color codes, and shortens task IDs.
 export const excerpt = text => text.replace(/\x1b\[[0-9;]*[mK]/g, '').replace(/\btask-\d{10}\b/g, short);
 
-export function prettyJSON(text) {
-  try {
-    // Large numbers would lose digits.
-    return /\d{16}/.test(text) ? text : JSON.stringify(JSON.parse(text), null, 2);
-  } catch {
-    return text;
-  }
-}
-
 export const pairs = map => Object.entries(map ?? {}).map(([key, value]) => `${key}=${value}`);

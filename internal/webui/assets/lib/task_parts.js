@@ -51,7 +51,7 @@ export function usageFacts(attempt, needs = {}) {
 
 export function Settings({task, facts = []}) {
   const {spec} = task, chips = items => items.length > 0 && html`<${Chips} items=${items} />`, link = id => id && html`<${TaskLink} id=${id} />`;
-  const command = spec.handler ? `${spec.handler}(${spec.payload === undefined ? '' : JSON.stringify(spec.payload)})` : spec.name ? task.command.replace(spec.name + ': ', '') : task.command;
+  const command = spec.handler ? `${spec.handler}(${spec.payload ?? ''})` : spec.name ? task.command.replace(spec.name + ': ', '') : task.command;
   return html`<${Card} title="Details" padded>
     ${!spec.workflow && html`<pre class="command" tabindex="0">${command}</pre>`}
     <${Facts} items=${[

@@ -4,6 +4,7 @@ import {call, canSubmit} from '../lib/api.js';
 import {Card, Header, Notice, Pending, taskHref} from '../lib/components.js';
 import {Field, notify} from '../lib/dialogs.js';
 import {gpusOf, pairs, short} from '../lib/format.js';
+import {RawJSON} from '../lib/json.js';
 import {useGet} from '../lib/poll.js';
 import {href, navigate} from '../lib/router.js';
 
@@ -30,7 +31,7 @@ const quote = word => /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll
 function fieldsOf(spec = {}) {
   const text = value => String(value ?? '');
   return {
-    run: spec.handler ? JSON.stringify(spec.payload) ?? '' : spec.shell ?? spec.argv?.map(quote).join(' ') ?? '', handler: text(spec.handler), name: text(spec.name),
+    run: spec.handler ? text(spec.payload) : spec.shell ?? spec.argv?.map(quote).join(' ') ?? '', handler: text(spec.handler), name: text(spec.name),
     queue: text(spec.queue), priority: text(spec.priority), timeout: text(spec.timeout), retries: text(spec.retries), in: '', dir: text(spec.dir),
     cpus: text(spec.needs?.cpus), mem: sizeText(spec.needs?.mem), gpus: text(gpusOf(spec.needs) || ''), env: pairs(spec.env).join('\n'), labels: pairs(spec.labels).join('\n'),
   };
@@ -49,7 +50,7 @@ function inherited(spec = {}) {
 function requestOf(form, original) {
   let {run} = form;
   try {
-    if (form.handler) run = run.trim() ? JSON.parse(run) : undefined;
+    if (form.handler) run = run.trim() ? new RawJSON(run) : undefined;
   } catch {
     throw new Error('The argument of a handler must be JSON, such as {"id": 7} or "text".');
   }

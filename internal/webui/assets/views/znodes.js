@@ -2,7 +2,8 @@
 import {html} from '../lib/html.js';
 import {call} from '../lib/api.js';
 import {Card, Header, Pending, Table} from '../lib/components.js';
-import {bytes, count, prettyJSON, relative} from '../lib/format.js';
+import {bytes, count, relative} from '../lib/format.js';
+import {prettyJSON} from '../lib/json.js';
 import {usePoll} from '../lib/poll.js';
 import {href} from '../lib/router.js';
 

@@ -1,0 +1,68 @@
+// JSON that belongs to users stays text. JSON.parse would round 64-bit integers, turn 1.0 into 1, and reorder numeric keys.
+
+// tokens yields the strings, punctuation and other literals of valid JSON.
+function* tokens(text) {
+  const start = /[{}[\],:"]|[^\s{}[\],:"]+/g;
+  for (let match; (match = start.exec(text));) {
+    if (match[0] === '"') {
+      let end = start.lastIndex;
+      while (end < text.length && text[end] !== '"') end += text[end] === '\\' ? 2 : 1;
+      start.lastIndex = end + 1;
+    }
+    yield text.slice(match.index, start.lastIndex);
+  }
+}
+
+const opens = token => token === '{' || token === '[';
+const closes = token => token === '}' || token === ']';
+
+// parseResponse decodes a response of the API. The payload of each spec becomes a string that holds its JSON.
+export function parseResponse(text) {
+  if (!text.includes('"payload"')) return JSON.parse(text);
+  const out = [], parents = [];
+  let payload = null;
+  for (const token of tokens(text)) {
+    const name = out.at(-1) === ':' ? out.at(-2) : '';
+    if (!payload && name === '"payload"' && parents.at(-1) === '"spec"') payload = {start: out.length, depth: parents.length};
+    out.push(token);
+    if (opens(token)) parents.push(name);
+    if (closes(token)) parents.pop();
+    if (payload?.depth === parents.length) {
+      out.push(JSON.stringify(out.splice(payload.start).join('')));
+      payload = null;
+    }
+  }
+  return JSON.parse(out.join(''));
+}
+
+// A RawJSON is a field of a request that is sent as it was typed. The constructor throws if the text is not JSON.
+export class RawJSON {
+  constructor(text) {
+    JSON.parse(text);
+    this.text = text;
+  }
+}
+
+// encodeRequest encodes an object whose fields may be RawJSON.
+export function encodeRequest(body) {
+  const encode = ([name, value]) => JSON.stringify(name) + ':' + (value instanceof RawJSON ? value.text : JSON.stringify(value));
+  return `{${Object.entries(body).filter(([, value]) => value !== undefined).map(encode).join(',')}}`;
+}
+
+// prettyJSON indents JSON. It returns any other text unchanged.
+export function prettyJSON(text) {
+  try {
+    JSON.parse(text);
+  } catch {
+    return text;
+  }
+  let out = '', depth = 0, previous = '';
+  for (const token of tokens(text)) {
+    if (closes(token)) depth--;
+    if (previous === ',' || opens(previous) !== closes(token)) out += '\n' + '  '.repeat(Math.min(depth, 40));
+    if (opens(token)) depth++;
+    out += token === ':' ? ': ' : token;
+    previous = token;
+  }
+  return out;
+}
