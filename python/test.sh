@@ -1,27 +1,37 @@
 #!/usr/bin/env bash
-# Lints, type-checks and tests the Python code. The arguments are passed to pytest.
-# The tools are installed once into MW_PYTHON_ENV, with micromamba if it is available, and otherwise with pip.
+# Lints and type-checks the Python code, and tests it on the oldest and the newest supported Python.
+# The arguments are passed to pytest. The tools are installed once below MW_PYTHON_ENV, with micromamba if it is
+# available. Otherwise pip installs them, which needs python3.11, python3.12, python3.14 and a C compiler.
 set -euo pipefail
 cd "$(dirname "$0")"
-tools=('django=6.0' 'ruff=0.16' 'mypy=1.20' pytest pytest-xdist cloudpickle flask tqdm)
-env=${MW_PYTHON_ENV:-${XDG_CACHE_HOME:-$HOME/.cache}/mw/python-$(echo "${tools[*]}" | cksum | cut -d' ' -f1)}
 
-if [ ! -x "$env/bin/pytest" ]; then
-	if command -v micromamba > /dev/null; then
-		micromamba create --yes --quiet --no-pyc --prefix "$env" --channel conda-forge python=3.12 pip python-build "${tools[@]}"
-	else
-		python3 -m venv "$env" # Django needs Python 3.12 or later.
-		# shellcheck disable=SC2046
-		"$env/bin/pip" install --quiet build $(printf '%s\n' "${tools[@]}" | sed 's/=\(.*\)/==\1.*/')
+# environment VERSION PACKAGE... creates an environment if necessary, and prints its directory.
+environment() {
+	local env version=$1
+	env=${MW_PYTHON_ENV:-${XDG_CACHE_HOME:-$HOME/.cache}/mw}/python-$version-$(echo "$*" | cksum | cut -d' ' -f1)
+	shift
+	if [ ! -e "$env/installed" ]; then
+		if command -v micromamba > /dev/null; then
+			micromamba create --yes --quiet --no-pyc --prefix "$env" --channel conda-forge "python=$version" "$@"
+		else
+			# shellcheck disable=SC2046
+			"python$version" -m venv "$env" &&
+				"$env/bin/pip" install --quiet $(printf '%s\n' "$@" | sed 's/^python-//; s/=\(.*\)/==\1.*/')
+		fi >&2 || { echo "cannot install Python $version with $*" >&2; return 1; }
+		touch "$env/installed"
 	fi
-fi
+	echo "$env"
+}
 
-# The installation tests use the system's interpreter if the package supports it.
-if python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2> /dev/null; then
-	export MW_TEST_PYTHON=${MW_TEST_PYTHON:-$(command -v python3)}
-fi
-export MW_BINARY=${MW_BINARY:-$PWD/../bin/mw} PATH=$env/bin:$PATH
-ruff check ..
-ruff format --check . ../bench/python
-mypy --strict
-pytest --numprocesses 3 --dist loadfile "$@"
+libraries=(pytest pytest-xdist hypothesis cloudpickle flask tqdm pydantic numpy)
+newest=$(environment 3.14 django=6.0 ruff=0.16 mypy=1.20 pip python-build "${libraries[@]}")
+oldest=$(environment 3.11 django=5.2 "${libraries[@]}")
+servers=$(environment 3.12 uwsgi gunicorn uvicorn gevent)
+export MW_BINARY=${MW_BINARY:-$PWD/../bin/mw} MW_TEST_PYTHON=${MW_TEST_PYTHON:-$oldest/bin/python} MW_TEST_WEB_SERVERS=$servers
+
+"$newest/bin/ruff" check ..
+"$newest/bin/ruff" format --check . ../bench/python
+"$newest/bin/mypy" --strict
+PATH=$newest/bin:$PATH pytest --numprocesses 4 --dist loadfile "$@"
+# The ignored tests do not depend on pytest's interpreter. Status 5 means that the arguments select no other test.
+PATH=$oldest/bin:$PATH pytest --numprocesses 4 --dist loadfile --ignore=tests/test_{packaging,typing,web_servers}.py "$@" || [ $? = 5 ]

@@ -12,7 +12,7 @@ from ._backend import Backend
 from ._codec import wire_bytes
 from ._errors import APIError, ResultError, TaskError
 from ._handle import Decoder, Handle, Progress
-from ._http import Document
+from ._http import Document, within
 from ._outcome import task_error
 from ._parent import lend_slot
 
@@ -59,8 +59,9 @@ class ArrayHandle(Handle[list[R]]):
 
     def result(self, timeout: float | None = None) -> list[R]:
         """Wait for all elements, and return their results in input order."""
-        error = self.exception(timeout)
-        results = list(self)  # An element's error is more specific than the array's error.
+        with within(timeout):
+            error = self.exception(timeout)
+            results = list(self)  # An element's error is more specific than the array's error.
         if error:
             raise error
         return results

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+import functools
 import itertools
 import os
-import weakref
 from collections.abc import Generator, Sequence
 from concurrent.futures import Future
 from typing import Protocol
@@ -12,6 +12,7 @@ from typing import Protocol
 from ._codec import encode
 from ._config import Login
 from ._errors import APIError, NotFound, ResultError
+from ._fork import PerProcess
 from ._http import Document, Transport
 from ._parent import current_parent, lending
 from ._submitter import Submission, Submitter
@@ -65,12 +66,8 @@ class HTTPBackend:
 
     def __init__(self, login: Login, retry_for: float) -> None:
         self.http = Transport(login, retry_for)
-        self._reset()
-        _backends.add(self)
-
-    def _reset(self) -> None:
-        self.http.close()
-        self._submitter, self._watcher = Submitter(self.http), Watcher(self.http)
+        self._submitter = PerProcess(functools.partial(Submitter, self.http))
+        self._watcher = PerProcess(functools.partial(Watcher, self.http))
 
     def _encode(self, request: Document) -> bytes:
         """Encode a request with an idempotency key, which makes it safe to repeat after a lost response."""
@@ -107,20 +104,20 @@ class HTTPBackend:
 
     def submit(self, requests: Sequence[Document]) -> list[Future[Document]]:
         submissions = [self._submission(request) for request in requests]
-        self._submitter.add(submissions)
+        self._submitter.get().add(submissions)
         return [submission.future for submission in submissions]
 
     def submit_one(self, request: Document) -> Document:
-        return self._submitter.send(self._submission(request))
+        return self._submitter.get().send(self._submission(request))
 
     def wait(self, ref: Document, timeout: float | None) -> Document:
-        return self._watcher.wait(ref, timeout)
+        return self._watcher.get().wait(ref, timeout)
 
     def submit_workflow(self, request: Document) -> Document:
         return self.http.call("POST", "/workflows", self._encode(request))
 
     def watch(self, refs: Sequence[Document]) -> list[Future[Document]]:
-        return self._watcher.watch(refs)
+        return self._watcher.get().watch(refs)
 
     def count(self, ref: Document) -> int:
         return int(self.http.call("GET", f"/tasks/{ref['id']}")["spec"].get("array", {}).get("count", 0))
@@ -153,16 +150,3 @@ class HTTPBackend:
 
     def close(self) -> None:
         self.http.close()
-
-
-_backends: weakref.WeakSet[HTTPBackend] = weakref.WeakSet()
-
-
-def _after_fork() -> None:
-    """Drop the parent's connections, locks and queued requests. Its threads do not exist in the child."""
-    for backend in _backends:
-        backend._reset()
-
-
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_after_fork)

@@ -20,7 +20,7 @@ from ._aio import in_thread, iterate
 from ._backend import Backend
 from ._codec import wire_bytes
 from ._errors import APIError, NotFound, ResultError, TaskError, Unavailable
-from ._http import Document, Interrupted
+from ._http import Backoff, Document, Interrupted, within
 from ._outcome import task_error
 from ._parent import lend_slot, lending
 
@@ -78,7 +78,8 @@ class Handle(Generic[R]):
 
     def _wait(self, timeout: float | None) -> Document:
         if self._outcome is None and timeout is not None and timeout <= 0:
-            self.done()
+            with within(0):
+                self.done()
         elif self._outcome is None:
             with contextlib.suppress(TimeoutError), lend_slot():
                 self._outcome = self._backend.wait(self._ref, timeout)
@@ -92,9 +93,10 @@ class Handle(Generic[R]):
         Raises `TaskError` if the task did not succeed. Raises `TimeoutError` after `timeout`
         seconds; the task then continues.
         """
-        if error := self.exception(timeout):
-            raise error
-        return self._decoder(self.id, self._result_bytes())
+        with within(timeout):
+            if error := self.exception(timeout):
+                raise error
+            return self._decoder(self.id, self._result_bytes())
 
     def _result_bytes(self) -> bytes:
         attempt = self._wait(None).get("last", {})
@@ -233,7 +235,8 @@ class Handle(Generic[R]):
     def download(self, path: str, target: str | os.PathLike[str]) -> None:
         """Copy one of the task's files to a local file, without holding it in memory."""
         try:
-            response = self._backend.http.open("GET", self._path("/files/" + quote(os.fsencode(path))))
+            http = self._backend.http
+            response = http.open("GET", self._path("/files/" + quote(os.fsencode(path))), timeout=Backoff(http))
             with open(target, "wb") as file, response:
                 shutil.copyfileobj(response.raw, file)
                 if response.raw.length:
@@ -273,6 +276,7 @@ def as_completed(handles: Iterable[H], timeout: float | None = None) -> Iterator
 def gather(handles: Iterable[Handle[T]], timeout: float | None = None) -> list[T]:
     """Wait for all tasks, and return their results in order. Raises the first error in that order."""
     listed: Sequence[Handle[T]] = list(handles)
-    for _ in as_completed(listed, timeout):
-        pass
-    return [handle.result() for handle in listed]
+    with within(timeout):
+        for _ in as_completed(listed, timeout):
+            pass
+        return [handle.result() for handle in listed]

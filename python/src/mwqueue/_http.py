@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import http.client
 import json
 import random
@@ -13,17 +14,22 @@ import time
 import weakref
 from collections import deque
 from collections.abc import Callable, Generator, Iterator
+from contextvars import ContextVar
 from typing import Any
 from urllib.parse import SplitResult, urlsplit
 
 from ._config import Login
 from ._errors import APIError, ConfigError, KeyUsed, NotFound, Unavailable
+from ._fork import PerProcess
 
 Document = dict[str, Any]
 """A JSON object of the HTTP API."""
 
 _CONNECT_TIMEOUT = 3.0
-_READ_TIMEOUT = 35.0  # An idle stream has an empty line every 10 seconds.
+_READ_TIMEOUT = 35.0
+_KEEPALIVE = 10.0  # An idle stream has an empty line at this interval.
+_MIN_PATIENCE = 2.0  # A healthy master needs time to respond, even if the caller does not want to wait.
+_SEND_BYTES = 1 << 16
 _FIRST_CONTACT = 3.0  # An address that has never responded is probably wrong, so retries end early.
 _MIN_BYTES_PER_SECOND = 100_000  # A large request gets more time.
 _MAX_IDLE = 32
@@ -36,7 +42,7 @@ class Interrupted(Exception):
 
     def __init__(self, cause: object, *, unknown: bool = True) -> None:
         super().__init__(cause)
-        self.unknown = unknown
+        self.unknown, self.timed_out = unknown, isinstance(cause, TimeoutError)
 
 
 def api_error(problem: Document) -> APIError:
@@ -54,11 +60,28 @@ def _failure(problem: Document) -> Exception:
     return api_error(problem)
 
 
+_deadline: ContextVar[float | None] = ContextVar("mwqueue.deadline", default=None)
+
+
+@contextlib.contextmanager
+def within(timeout: float | None) -> Iterator[None]:
+    """Make the block's requests raise `TimeoutError` if no master responds within a caller's timeout."""
+    token = _deadline.set(_deadline.get() if timeout is None else time.monotonic() + timeout)
+    try:
+        yield
+    finally:
+        _deadline.reset(token)
+
+
 class Backoff:
-    """The delays between the attempts of one operation."""
+    """The time limits of one operation's attempts, and the delays between them."""
 
     def __init__(self, transport: Transport) -> None:
-        self._transport = transport
+        self._transport, self._deadline = transport, _deadline.get()
+        limit = transport.retry_for
+        if self._deadline is not None:
+            limit = min(limit, self._deadline - time.monotonic())
+        self._limit, self._granted = max(limit, _MIN_PATIENCE), 0.0
         self.reset()
 
     def reset(self) -> None:
@@ -66,19 +89,33 @@ class Backoff:
         self._failures = 0
         self._since = 0.0
 
+    def timeout(self, size: int = 0) -> float:
+        """Return the next attempt's time limit. A frozen master must leave time for the other masters."""
+        remaining = self._limit - (time.monotonic() - self._since if self._failures else 0)
+        share = min(_READ_TIMEOUT, self._limit / len(self._transport.masters))
+        self._granted = max(0.1, min(remaining, share + min(size / _MIN_BYTES_PER_SECOND, share * 0.75)))
+        return self._granted
+
+    def stream_timeout(self) -> float:
+        """Like `timeout`, for a stream. Callers with a deadline read only streams that are never idle."""
+        return min(_READ_TIMEOUT, self.timeout() + (_KEEPALIVE if self._deadline is None else 0))
+
     def pause(self, cause: Interrupted) -> None:
         """Sleep before the next attempt, or raise `Unavailable` if the outage has lasted too long."""
         transport, now = self._transport, time.monotonic()
         if not self._failures:
-            self._since = now
+            waited = self._granted if cause.unknown else min(self._granted, _CONNECT_TIMEOUT)
+            self._since = now - (waited if cause.timed_out else 0)
         self._failures += 1
-        limit = transport.retry_for if transport.has_responded else min(transport.retry_for, _FIRST_CONTACT)
-        extra_attempts = self._failures - len(transport.masters)
-        if extra_attempts <= 0:
-            return
-        if now - self._since >= limit:
-            raise Unavailable(f"cannot reach mw at {transport.login.url}: {cause}") from None
-        time.sleep(min(1.0, 0.02 * 2 ** min(extra_attempts, 10)) * random.uniform(0.5, 1))
+        limit, extra_attempts = self._limit, self._failures - len(transport.masters)
+        if extra_attempts > 0:
+            limit = min(limit, transport.retry_for, limit if transport.has_responded else _FIRST_CONTACT)
+        remaining = self._since + limit - now
+        if remaining < 0.001:
+            kind = TimeoutError if self._deadline is not None and now + 0.001 >= self._deadline else Unavailable
+            raise kind(f"cannot reach mw at {transport.login.url}: {cause}") from None
+        if extra_attempts > 0:
+            time.sleep(min(remaining, min(1.0, 0.02 * 2 ** min(extra_attempts, 10)) * random.uniform(0.5, 1)))
 
 
 class Abort:
@@ -110,7 +147,7 @@ class Response:
         self, transport: Transport, master: int, connection: http.client.HTTPConnection, abort: Abort | None
     ) -> None:
         self._transport, self._master, self._connection = transport, master, connection
-        self._abort = abort
+        self._abort, self._pool = abort, transport.pool.get()  # Under gevent, a request can outlive a fork.
         self.raw = connection.getresponse()
 
     def __enter__(self) -> Response:
@@ -119,7 +156,7 @@ class Response:
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         aborted = self._abort and self._abort.attach(None)
         if error is None and self.raw.isclosed() and not aborted:
-            self._transport.release(self._master, self._connection)
+            self._pool.release(self._master, self._connection)
             return
         self.raw.close()
         self._connection.close()
@@ -154,58 +191,82 @@ def _close_all(pools: list[deque[http.client.HTTPConnection]]) -> None:
                 pool.pop().close()
 
 
+class _Pool:
+    """One process's idle connections, by master."""
+
+    def __init__(self, masters: list[SplitResult], ca: str) -> None:
+        self._masters = masters
+        self.idle: list[deque[http.client.HTTPConnection]] = [deque() for _ in masters]
+        self._tls = None
+        if any(master.scheme == "https" for master in masters):
+            try:
+                self._tls = ssl.create_default_context(cadata=ca or None)
+            except (ssl.SSLError, TypeError) as error:
+                raise ConfigError(f"the CA certificate is not in PEM format: {error}") from None
+        weakref.finalize(self, _close_all, self.idle)
+
+    def take(self, master: int, timeout: float) -> http.client.HTTPConnection:
+        """Return an idle connection, or a new one that is not connected yet."""
+        with contextlib.suppress(IndexError):
+            return self.idle[master].pop()
+        url = self._masters[master]
+        if url.scheme == "https":
+            return http.client.HTTPSConnection(url.netloc, timeout=timeout, context=self._tls)
+        return http.client.HTTPConnection(url.netloc, timeout=timeout)
+
+    def release(self, master: int, connection: http.client.HTTPConnection) -> None:
+        """Keep a connection for another request."""
+        if connection.sock is not None and len(self.idle[master]) < _MAX_IDLE:
+            self.idle[master].append(connection)
+        else:
+            connection.close()
+
+
 class Transport:
-    """A thread-safe connection pool for the masters of one cluster."""
+    """Sends requests to the masters of one cluster. It is safe to use from threads and after a fork."""
 
     def __init__(self, login: Login, retry_for: float) -> None:
         self.login, self.retry_for = login, retry_for
         self.masters = [_parse_url(url.strip()) for url in login.url.split(",")]
         self.has_responded = False
         self._current = 0
-        self._idle: list[deque[http.client.HTTPConnection]] = [deque() for _ in self.masters]
         self._headers = {"Authorization": f"Bearer {login.token}", "Content-Type": "application/json"}
-        self._tls = None
-        if any(master.scheme == "https" for master in self.masters):
-            try:
-                self._tls = ssl.create_default_context(cadata=login.ca or None)
-            except (ssl.SSLError, TypeError) as error:
-                raise ConfigError(f"the CA certificate is not in PEM format: {error}") from None
-        weakref.finalize(self, _close_all, self._idle)
+        self.pool = PerProcess(functools.partial(_Pool, self.masters, login.ca))
+        self.pool.get()  # validates the CA certificate
 
     def close(self) -> None:
         """Close the idle connections."""
-        _close_all(self._idle)
-
-    def release(self, master: int, connection: http.client.HTTPConnection) -> None:
-        """Keep a connection for another request."""
-        if connection.sock is not None and len(self._idle[master]) < _MAX_IDLE:
-            self._idle[master].append(connection)
-        else:
-            connection.close()
+        _close_all(self.pool.get().idle)
 
     def avoid(self, master: int) -> None:
         """Send further requests to the next master."""
-        _close_all([self._idle[master]])
+        _close_all([self.pool.get().idle[master]])
         if self._current == master:
             self._current = (master + 1) % len(self.masters)
 
     def open(
-        self, method: str, path: str, body: object = None, timeout: float = _READ_TIMEOUT, abort: Abort | None = None
+        self,
+        method: str,
+        path: str,
+        body: object = None,
+        timeout: float | Backoff = _READ_TIMEOUT,
+        abort: Abort | None = None,
     ) -> Response:
         """Send a request once. The body is encoded as JSON, unless it consists of bytes."""
         data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
-        master = self._current
-        connection, connected = self._connection(master), False
+        master, size = self._current, len(data or b"")
+        timeout = timeout.timeout(size) if isinstance(timeout, Backoff) else timeout + size / _MIN_BYTES_PER_SECOND
+        connection, connected = self.pool.get().take(master, min(timeout, _CONNECT_TIMEOUT)), False
         try:
             if connection.sock is None:
                 connection.connect()
             connected = True
             if abort and abort.attach(connection.sock):
                 raise ConnectionAbortedError
-            connection.sock.settimeout(timeout + len(data or b"") / _MIN_BYTES_PER_SECOND)
+            connection.sock.settimeout(timeout)
             # A master that rejects a large body closes the connection, but its response is readable.
             with contextlib.suppress(BrokenPipeError, ConnectionResetError):
-                connection.request(method, f"{self.masters[master].path}/v1{path}", data, self._headers)
+                self._send(connection, method, f"{self.masters[master].path}/v1{path}", data)
             response = Response(self, master, connection, abort)
         except BaseException as error:
             aborted = abort and abort.attach(None)
@@ -223,20 +284,19 @@ class Transport:
                 raise _failure(_read_problem(response.raw))
         return response
 
-    def _connection(self, master: int) -> http.client.HTTPConnection:
-        with contextlib.suppress(IndexError):
-            return self._idle[master].pop()
-        url = self.masters[master]
-        if url.scheme == "https":
-            return http.client.HTTPSConnection(url.netloc, timeout=_CONNECT_TIMEOUT, context=self._tls)
-        return http.client.HTTPConnection(url.netloc, timeout=_CONNECT_TIMEOUT)
+    def _send(self, connection: http.client.HTTPConnection, method: str, path: str, data: bytes | None) -> None:
+        if data is None or len(data) <= _SEND_BYTES:
+            connection.request(method, path, data, self._headers)
+            return
+        # The timeout applies to each part, so an upload continues for as long as it makes progress.
+        parts = (data[start : start + _SEND_BYTES] for start in range(0, len(data), _SEND_BYTES))
+        connection.request(method, path, parts, {**self._headers, "Content-Length": str(len(data))})
 
     def read(
         self,
         method: str,
         path: str,
         body: object = None,
-        timeout: float = _READ_TIMEOUT,
         on_unknown: Callable[[Interrupted], None] | None = None,
     ) -> bytes:
         """Return a response's body. The request must be safe to repeat.
@@ -246,7 +306,7 @@ class Transport:
         backoff = Backoff(self)
         while True:
             try:
-                with self.open(method, path, body, timeout) as response:
+                with self.open(method, path, body, backoff) as response:
                     return response.raw.read()
             except Interrupted as error:
                 if error.unknown and on_unknown:
@@ -272,7 +332,7 @@ class Transport:
         backoff = Backoff(self)
         while True:
             try:
-                with self.open(method, path, body) as response:
+                with self.open(method, path, body, backoff.stream_timeout()) as response:
                     opened = time.monotonic()
                     try:
                         yield from response.frames()

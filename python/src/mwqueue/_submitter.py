@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass, field
 
-from ._errors import APIError
+from ._errors import APIError, Unavailable
 from ._http import Document, Transport
 
 _MAX_TASKS = 1000
@@ -40,6 +40,9 @@ class Submitter:
         if not self._queue and self._sending.acquire(blocking=False):
             try:
                 self._send([submission])
+            except Unavailable as error:
+                self._fail([], error)
+                raise
             finally:
                 self._sending.release()
         else:
@@ -62,12 +65,15 @@ class Submitter:
                     batch = [each for each in self._take() if each.future.set_running_or_notify_cancel()]
                     self._send(batch)
             except Exception as error:
-                # The queued requests have waited through the same outage.
-                with self._changed:
-                    queued, self._queue = self._queue, deque()
-                for each in batch + [each for each in queued if each.future.set_running_or_notify_cancel()]:
-                    if not each.future.done():
-                        each.future.set_exception(error)
+                self._fail(batch, error)
+
+    def _fail(self, batch: list[Submission], error: Exception) -> None:
+        """Fail a batch and the queued requests, which have waited through the same outage."""
+        with self._changed:
+            queued, self._queue = self._queue, deque()
+        for each in batch + [each for each in queued if each.future.set_running_or_notify_cancel()]:
+            if not each.future.done():
+                each.future.set_exception(error)
 
     def _await_work(self) -> bool:
         with self._changed:
@@ -76,6 +82,8 @@ class Submitter:
 
     def _take(self) -> list[Submission]:
         with self._changed:
+            if not self._queue:
+                return []
             batch = [self._queue.popleft()]
             size = len(batch[0].body)
             while self._queue and not batch[0].alone and not self._queue[0].alone and len(batch) < _MAX_TASKS:

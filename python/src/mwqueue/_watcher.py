@@ -122,7 +122,7 @@ class Watcher:
         while stream.tasks and not stream.abort.is_set:
             before, started = len(stream.tasks), time.monotonic()
             try:
-                self._request(stream, wait)
+                self._request(stream, wait, backoff.stream_timeout())
             except Interrupted as error:
                 if len(stream.tasks) < before or time.monotonic() - started > _LATER_WAIT:
                     backoff.reset()
@@ -134,10 +134,10 @@ class Watcher:
             backoff.reset()
             wait = _LATER_WAIT
 
-    def _request(self, stream: _Stream, wait: int) -> None:
+    def _request(self, stream: _Stream, wait: int, timeout: float) -> None:
         keys = list(stream.tasks)
         body = {"refs": [{"id": task_id, "stamp": stamp} for task_id, stamp in keys], "wait": wait}
-        with self._transport.open("POST", "/tasks/wait", body, abort=stream.abort) as response:
+        with self._transport.open("POST", "/tasks/wait", body, timeout, stream.abort) as response:
             for frame in response.frames():
                 item = frame.get("item", {})
                 if "outcome" in item:
