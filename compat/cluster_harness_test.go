@@ -113,11 +113,17 @@ func mw(t *testing.T, c *mwtest.Cluster, args ...string) string {
 
 // try is like the mw function, but returns an error if the command fails.
 func try(t *testing.T, c *mwtest.Cluster, args ...string) (string, error) {
+	return tryWithEnv(t, c, nil, args...)
+}
+
+// tryWithEnv is like the try function, with additional environment variables.
+func tryWithEnv(t *testing.T, c *mwtest.Cluster, env []string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, c.Binary(), args...)
 	cmd.Env, cmd.Stderr = append(c.Environ(), "TZ=UTC", "MW_PS_ENV=true", "MW_STATUS_ENV=true"), &stderr
+	cmd.Env = append(cmd.Env, env...)
 	out, err := cmd.Output()
 	if err != nil {
 		err = fmt.Errorf("mw %q: %w\n%s%s", args, err, out, &stderr)

@@ -15,6 +15,8 @@
 //	features          a queue with arrays, idempotency keys, history, schedules and limits
 //	worker            the data directory of that queue's worker
 //	access            access files and their authority, with keys that exist only for these tests
+//	openapi.json      the contract of the HTTP API
+//	owned, blobs      a queue with tokens, secrets and a workflow, and its blob store
 //
 // The recordings pin names and data. They do not pin sentences that are meant for people.
 //
@@ -30,8 +32,8 @@
 //
 // Every exported name outside internal/, cmd/ and examples/ keeps its type, and every constant
 // keeps its value. A type may move if it leaves an alias. An interface that programs can
-// implement does not gain methods. Structs may gain fields, so struct literals without field
-// names and comparisons of structs are not covered.
+// implement does not gain methods. A comparable struct stays comparable. Structs may gain
+// fields, so struct literals without field names are not covered.
 //
 // # Recording a release
 //
