@@ -109,13 +109,19 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 	if err != nil {
 		return launchFailure(context.Cause(ctx), err)
 	}
-	end, cause := w.commands.wait(ctx, a, cmd, w.grace(a), deadline)
+	end := w.commands.wait(ctx, a, cmd, w.grace(a), deadline)
+	if end.Unstarted && !end.GuardDied {
+		return launchFailure(end.cause, errNeverRan)
+	}
+	if end.Terminated() && w.shuttingDown.Load() {
+		end.blame(guard.ErrShutdown)
+	}
 	outOfMemory := group.Exceeded()
 	if outOfMemory {
-		end = execErrorAsKill(end)
+		end.End = execErrorAsKill(end.End)
 	}
-	if end.Unstarted || end.Errno != 0 && cause == nil && !end.Revoked {
-		return startFailureIn(a.runAs(), dir, scratch != nil, diagnoseStartError(a.runAs(), end, req.Path))
+	if end.Unstarted || end.Errno != 0 && end.cause == nil && !end.Revoked {
+		return startFailureIn(a.runAs(), dir, scratch != nil, diagnoseStartError(a.runAs(), end.End, req.Path))
 	}
 	var containerErr error
 	if ctr != nil && outOfMemory {
@@ -123,7 +129,10 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 	} else if ctr != nil {
 		outOfMemory, containerErr = finishContainer(ctr, a.spec.Image, &end)
 	}
-	r := commandRecord(end, cause, a.assigned.Charged())
+	if isLocal(containerErr) && end.cause == nil && w.waitedForDaemon(ctx, a, ctr) {
+		return task.Attempt{}, errNeverRan
+	}
+	r := commandRecord(end.End, end.cause, a.assigned.Charged())
 	recordContainerError(&r, containerErr)
 	if outOfMemory {
 		recordOutOfMemory(&r, a.spec.Needs[task.Memory])
@@ -132,7 +141,7 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 	if a.isShare {
 		return r, nil
 	}
-	w.dir.outputs.Added(outputError(end), r.StdoutBytes, r.StderrBytes)
+	w.dir.outputs.Added(outputError(end.End), r.StdoutBytes, r.StderrBytes)
 	if r.Outcome == task.OutcomeFailed && !outOfMemory {
 		w.dir.excuseFailure(a, scratch, began, &r)
 	}
@@ -211,6 +220,9 @@ func (w *Worker) workingDir(a *attempt) (dir string, s *scratch, err error) {
 			return "", nil, err
 		}
 		return s.path, s, nil
+	}
+	if a.usesImageDir() {
+		return a.spec.Dir, nil, nil
 	}
 	info, err := statAsUser(a.runAs(), a.spec.Dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -302,7 +314,7 @@ func commandRecord(e guard.End, cause error, charged bool) task.Attempt {
 	case e.Revoked:
 		r.Outcome = task.OutcomeInterrupted
 	case cause != nil:
-		if r.Outcome = outcomeOf(cause); cause == errRequeued {
+		if r.Outcome = outcomeOf(cause); cause == errRequeued || slices.Contains(shutdownCauses, cause) {
 			r.Warning = cause.Error()
 		}
 	case r.Exit == 0:

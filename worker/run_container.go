@@ -5,13 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/mwqueue/mw/internal/container"
+	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/internal/procusage"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
@@ -49,6 +52,15 @@ func containerEnviron(env []string, a *attempt) []string {
 	})
 }
 
+// usesImageDir reports whether the task's working directory is in its image instead of on the host.
+func (a *attempt) usesImageDir() bool {
+	if a.spec.Image == "" || !filepath.IsAbs(a.spec.Dir) {
+		return false
+	}
+	_, err := statAsUser(a.runAs(), a.spec.Dir)
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || filepath.Clean(a.spec.Dir) == "/"
+}
+
 // prepareContainer changes req so that it runs the container runtime's client instead of the command.
 // The caller must pass the container to closeContainer.
 func (w *Worker) prepareContainer(a *attempt, req *guard.Request) (*container.Container, error) {
@@ -61,15 +73,18 @@ func (w *Worker) prepareContainer(a *attempt, req *guard.Request) (*container.Co
 	if a.jobFile != "" {
 		jobMounts = []container.Mount{{Path: filepath.Dir(a.jobFile)}, {Path: a.job.Bin, ReadOnly: true}, {Path: w.cfg.Guard[0], ReadOnly: true}}
 	}
+	if !a.usesImageDir() {
+		jobMounts = append(jobMounts, container.Mount{Path: req.Dir})
+	}
 	c, err := w.containers.Prepare(container.Options{
 		Image: s.Image, CPUs: s.Needs[task.CPUs], Memory: s.Needs[task.Memory], GPUs: a.gpus.IDs, AMD: amd,
 		As: req.As, Env: dedupEnv(slices.Clone(a.user.env)),
 		Job: container.Job{
 			Spec: task.Spec{Shell: s.Shell, Argv: s.Argv, Interpreter: s.Interpreter, Schedule: s.Schedule, Env: s.Env, PathPrefix: a.job.Bin},
-			Env:  containerEnviron(req.Env, a), Dir: req.Dir, Stdin: req.Stdin,
+			Env:  containerEnviron(req.Env, a), Dir: req.Dir, Stdin: req.Stdin, Grace: w.grace(a),
 		},
 		Mounts: append(jobMounts, []container.Mount{
-			{Path: req.Dir}, {Path: filepath.Dir(a.result)}, {Path: a.afterDir}, {Path: a.stepsDir()}, {Path: a.progressSocket},
+			{Path: filepath.Dir(a.result)}, {Path: a.afterDir}, {Path: a.stepsDir()}, {Path: a.progressSocket},
 			{Path: a.endedOutput, ReadOnly: true}, {Path: req.Stdin, ReadOnly: true},
 		}...),
 	})
@@ -98,13 +113,18 @@ func (w *Worker) closeContainer(c *container.Container) {
 
 // finishContainer waits until the container's command is dead, and replaces the client's exit status
 // in end with the command's. The error is set if the command did not start or its outcome is unknown.
-func finishContainer(c *container.Container, image string, end *guard.End) (outOfMemory bool, err error) {
+func finishContainer(c *container.Container, image string, end *commandEnd) (outOfMemory bool, err error) {
 	code := end.Code
 	if end.Signal != 0 || end.GuardDied {
 		code = -1
 	}
 	report, state := c.Finish(code)
 	end.Usage, end.Leftovers = procusage.Usage{}, 0
+	// Init kills the command if the client exits first, which happens when the runtime's daemon dies.
+	lostDaemon := code >= 0 && code != report.Code && report.Signal == syscall.SIGKILL && !report.OutOfMemory
+	if c.Terminated() || lostDaemon {
+		end.blame(errContainerStopped)
+	}
 	switch {
 	case state == container.NotStarted:
 		end.Code, end.Signal = container.ExitNotStarted, 0
@@ -120,7 +140,24 @@ func finishContainer(c *container.Container, image string, end *guard.End) (outO
 	if report.StartError != "" {
 		err = fmt.Errorf("in the image %s: %s", image, report.StartError)
 	}
+	if report.NoDir {
+		err = localError{err}
+	}
 	return report.OutOfMemory, err
+}
+
+// daemonPause is how long a worker keeps a task while Docker's daemon is down.
+const daemonPause = 5 * time.Second
+
+// waitedForDaemon reports whether a container has not started because Docker's daemon was stopped, and no
+// other worker can take the task. It then pauses, and the caller must hand the task back.
+func (w *Worker) waitedForDaemon(ctx context.Context, a *attempt, c *container.Container) bool {
+	if a.assigned.MayDecline && !a.isShare || !c.DaemonStopped(ctx) {
+		return false
+	}
+	w.cfg.Log.Warn().Str("task", string(a.displayID())).Msg("the Docker daemon is not responding; the task waits for it")
+	_ = ctxtime.Sleep(ctx, daemonPause)
+	return true
 }
 
 // recordContainerError adds an error from finishContainer to the record of a failed attempt. In an

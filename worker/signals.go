@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/internal/container"
-	"github.com/mwqueue/mw/internal/procusage"
+	"github.com/mwqueue/mw/internal/proctree"
 	"github.com/mwqueue/mw/internal/signals"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
@@ -36,11 +37,13 @@ type runningCommand struct {
 	cmd      *guard.Command
 	stop     context.CancelCauseFunc
 	requeued bool // guarded by commandTable.mu
+
+	askedToExit atomic.Bool // see commandEnd
 }
 
 // wait is like [guard.Command.Wait]. In the meantime, the command receives its spec's signal and the
 // actions that clients request.
-func (t *commandTable) wait(ctx context.Context, a *attempt, cmd *guard.Command, grace time.Duration, deadline time.Time) (end guard.End, cause error) {
+func (t *commandTable) wait(ctx context.Context, a *attempt, cmd *guard.Command, grace time.Duration, deadline time.Time) commandEnd {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	c := &runningCommand{attempt: a, cmd: cmd, stop: stop}
@@ -57,7 +60,7 @@ func (t *commandTable) wait(ctx context.Context, a *attempt, cmd *guard.Command,
 		defer timer.Stop()
 	}
 
-	end, cause = cmd.Wait(ctx, grace)
+	end, cause := cmd.Wait(ctx, grace)
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -66,7 +69,7 @@ func (t *commandTable) wait(ctx context.Context, a *attempt, cmd *guard.Command,
 	if c.requeued && (cause == nil || errors.Is(cause, ErrTimedOut)) {
 		cause = errRequeued
 	}
-	return end, cause
+	return commandEnd{End: end, cause: cause, askedToExit: c.askedToExit.Load()}
 }
 
 // signalDelay returns the time between a command's start and the signal that precedes its time limit.
@@ -124,12 +127,17 @@ func (c *runningCommand) signal(name, to string) (sent bool, err error) {
 	if err := container.CheckSignal(number); err != nil && c.spec.Image != "" {
 		return false, err
 	}
-	receivers := []int{pid}
+	if number == syscall.SIGTERM || number == syscall.SIGINT || number == syscall.SIGHUP {
+		c.askedToExit.Store(true)
+	}
+	var receivers []int
 	switch to {
 	case signals.Group:
-		receivers = []int{-pid}
+		receivers = proctree.GroupReceivers(pid, number)
 	case signals.Steps:
-		receivers = procusage.Outermost(pid, "srun")
+		receivers = proctree.Outermost(pid, "srun")
+	default:
+		receivers = proctree.MainReceivers(pid, number)
 	}
 	for _, receiver := range receivers {
 		switch err := syscall.Kill(receiver, number); err {

@@ -75,7 +75,8 @@ type Worker struct {
 	failures    failureLog
 	traces      *trace.Exporter // nil if tracing is disabled
 
-	registered atomic.Int64 // boottime.Now at the last registration; 0 before the first
+	shuttingDown atomic.Bool  // the drain channel is closed
+	registered   atomic.Int64 // boottime.Now at the last registration; 0 before the first
 
 	// The fields below are owned by Worker.Run.
 	sessions   uint64    // number of sessions so far, which is also the guard's lease number
@@ -174,6 +175,7 @@ func (w *Worker) runUntilStopped(ctx context.Context, drain <-chan struct{}) err
 	defer w.launcher.Close()
 	background, end := context.WithCancel(context.WithoutCancel(ctx))
 	var wg sync.WaitGroup
+	wg.Go(func() { w.watchDrain(background, drain) })
 	wg.Go(w.leftoverContainers(background))
 	defer w.containers.Close()
 	wg.Go(func() { w.dir.outputs.Prune(background) })

@@ -1,6 +1,7 @@
 package container
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -13,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -38,7 +40,8 @@ type Job struct {
 	Spec  task.Spec // only the fields that describe the command
 	Env   []string  `json:"-"` // overrides the image's variables
 	Dir   string
-	Stdin string // the path of a file, or "" for /dev/null
+	Stdin string        // the path of a file, or "" for /dev/null
+	Grace time.Duration // how long processes may outlive the first process after SIGTERM
 }
 
 // request is the worker's message to init.
@@ -53,10 +56,15 @@ type Report struct {
 	Code        int // 128 plus the signal's number if Signal is set
 	Signal      syscall.Signal
 	StartError  string // why the command could not be started
+	NoDir       bool   // the reason is that Job.Dir is missing
 	OutOfMemory bool
 	Leftovers   int // the background processes that were killed when the command exited
 	Usage       procusage.Usage
 }
+
+// terminationNotice is the byte that init sends when it receives SIGTERM, because it may be killed before
+// it can report. The byte is white space, which a JSON decoder skips.
+const terminationNotice = '\n'
 
 // A State is the progress that a container has made.
 type State int
@@ -78,6 +86,9 @@ type Container struct {
 	// LimitsMemory is true if the runtime enforces Options.Memory.
 	LimitsMemory bool
 
+	runtime    *Runtime
+	terminated atomic.Bool
+
 	dir      string
 	removal  removal
 	fifo     *os.File // the write end, without which opening Stdin would block
@@ -94,6 +105,7 @@ func (r *Runtime) Prepare(o Options) (_ *Container, err error) {
 	}
 	name := r.prefix + randomWord()
 	c := &Container{Path: r.path, Env: clientEnv(&o), dir: filepath.Join(r.dir, name), conn: make(chan *net.UnixConn, 1), report: make(chan *Report, 1)}
+	c.runtime = r
 	h := hostFor(o.As, c.Env)
 	if c.Argv, err = r.arguments(&o, h, name, c.dir); err != nil {
 		return nil, err
@@ -158,11 +170,21 @@ func (c *Container) serve(req request) {
 	}
 	defer conn.Close()
 	c.conn <- conn
+	c.runtime.hasWorked.Store(true)
+	if json.NewEncoder(conn).Encode(req) != nil {
+		return
+	}
+	in := bufio.NewReader(io.LimitReader(conn, maxReport))
+	first, err := in.Peek(1)
+	c.terminated.Store(err == nil && first[0] == terminationNotice)
 	var report Report
-	if json.NewEncoder(conn).Encode(req) == nil && json.NewDecoder(io.LimitReader(conn, maxReport)).Decode(&report) == nil {
+	if json.NewDecoder(in).Decode(&report) == nil {
 		c.report <- &report
 	}
 }
+
+// Terminated reports whether the container has received SIGTERM. Call it after [Container.Finish].
+func (c *Container) Terminated() bool { return c.terminated.Load() }
 
 // Finish waits until the command is dead. Call it once, after the client has exited. The code
 // parameter is the client's exit code, or -1 if the client was killed.

@@ -28,4 +28,6 @@
 //     is killed too, the next worker deletes them.
 //   - The client runs as the task's Unix account, so a container has only that account's rights.
 //     Docker's daemon runs as root, so [Find] refuses Docker if commands run as other users.
+//   - In Docker, init starts as root to add the worker's account to the image. It switches to that
+//     account before it receives the command.
 package container

@@ -17,15 +17,18 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/mwqueue/mw/internal/proctree"
 	"github.com/mwqueue/mw/internal/procusage"
 )
 
-// initVariable selects the init role. It holds the path of the control directory.
+// initVariable selects the init role. It holds the path of the control directory; see also
+// identity.initValue.
 const initVariable = "MW_CONTAINER_INIT"
 
 // Exit codes that follow the conventions of the runtimes and the shell.
 const (
 	ExitNotStarted = 125
+	exitNoDir      = 126
 	exitSignal     = 128
 )
 
@@ -52,27 +55,32 @@ func CheckSignal(sig syscall.Signal) error {
 func RunInit(start Starter) int {
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, forwarded...)
-	conn, req, err := connect(signals)
+	control, err := enterAccount(os.Getenv(initVariable))
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "mw: container:", err)
+		return ExitNotStarted
+	}
+	conn, req, err := connect(control, signals)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "mw: the container cannot reach its worker:", err)
 		return ExitNotStarted
 	}
 	defer conn.Close()
-	report := run(req, start, signals)
+	report := run(req, start, signals, func() { _, _ = conn.Write([]byte{terminationNotice}) })
 	_ = json.NewEncoder(conn).Encode(report)
 	return report.Code
 }
 
 // connect receives the request. Afterwards, the death of the worker or the client sends SIGKILL to
 // the signals channel.
-func connect(signals chan<- os.Signal) (conn net.Conn, req *request, err error) {
+func connect(control string, signals chan<- os.Signal) (conn net.Conn, req *request, err error) {
 	null, err := os.Open(os.DevNull)
 	if err != nil {
 		return nil, nil, err
 	}
 	defer null.Close()
 	// Apptainer passes on the client's stdin, which would keep the FIFO open.
-	if err := errors.Join(unix.Dup2(int(null.Fd()), 0), os.Chdir(os.Getenv(initVariable))); err != nil {
+	if err := errors.Join(unix.Dup2(int(null.Fd()), 0), os.Chdir(control)); err != nil {
 		return nil, nil, err
 	}
 	fifo, err := unix.Open(clientFile, unix.O_WRONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
@@ -100,8 +108,12 @@ func connect(signals chan<- os.Signal) (conn net.Conn, req *request, err error) 
 	return conn, req, nil
 }
 
-// run runs the command until it and its descendants are dead.
-func run(req *request, start Starter, signals <-chan os.Signal) (r Report) {
+// run runs the command until it and its descendants are dead. It calls onTerminate for each SIGTERM.
+func run(req *request, start Starter, signals <-chan os.Signal, onTerminate func()) (r Report) {
+	if err := unix.Access(req.Dir+"/.", unix.X_OK); err != nil {
+		text := fmt.Sprintf("neither the image nor the worker has a usable directory %s: %v", req.Dir, err)
+		return Report{Code: exitNoDir, StartError: text, NoDir: true}
+	}
 	req.Env = mergeEnv(os.Environ(), req.RawEnv)
 	attr := &os.ProcAttr{Dir: req.Dir, Env: req.Env, Files: []*os.File{os.Stdin, os.Stdout, os.Stderr}, Sys: &syscall.SysProcAttr{Setpgid: true}}
 	if req.Stdin != "" {
@@ -113,29 +125,22 @@ func run(req *request, start Starter, signals <-chan os.Signal) (r Report) {
 		attr.Files[0] = stdin
 	}
 	killsBefore := outOfMemoryKills()
-	p, exit, err := start(&req.Job, attr)
+	p, code, err := start(&req.Job, attr)
 	if err != nil {
-		return Report{Code: exit, StartError: err.Error()}
+		return Report{Code: code, StartError: err.Error()}
 	}
 	pid := p.Pid
-	go func() {
-		for sig := range signals {
-			_ = syscall.Kill(-pid, sig.(syscall.Signal))
-			if sig == syscall.SIGKILL {
-				_ = p.Kill() // The command may have left its process group.
-			}
-		}
-	}()
 	sampler := procusage.Start(func() int { return pid })
-	state, err := p.Wait()
-	r.Usage, r.Leftovers = sampler.Stop(), procusage.RunningChildren()
+	s := supervisor{pid: pid, grace: req.Grace, onTerminate: onTerminate}
+	e := s.wait(signals)
+	r.Usage, r.Leftovers = sampler.Stop(), proctree.RunningChildren()
 	killRest(pid)
-	if err != nil {
-		return Report{Code: ExitNotStarted, StartError: err.Error()}
+	if e.err != nil {
+		return Report{Code: ExitNotStarted, StartError: e.err.Error()}
 	}
-	r.Usage, r.Code = r.Usage.Max(procusage.FromRusage(state.SysUsage().(*syscall.Rusage))), state.ExitCode()
-	if status := state.Sys().(syscall.WaitStatus); status.Signaled() {
-		r.Signal = status.Signal()
+	r.Usage, r.Code = r.Usage.Max(procusage.FromRusage(&e.used)), e.status.ExitStatus()
+	if e.status.Signaled() {
+		r.Signal = e.status.Signal()
 	}
 	// The kernel kills only one process, so the command itself may have continued and exited with 0.
 	if r.OutOfMemory = req.Limited && outOfMemoryKills() != killsBefore; r.OutOfMemory {

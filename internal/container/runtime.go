@@ -8,12 +8,14 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"os/user"
 	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 )
 
@@ -43,6 +45,8 @@ type Runtime struct {
 	path string   // the client's executable
 	init []string // the command line of a program that calls RunInit
 	dir  string   // holds one control directory per container
+
+	hasWorked atomic.Bool // a container has started
 
 	prefix  string     // starts the name of each container; unique to this Runtime
 	mu      sync.Mutex // protects janitor
@@ -126,6 +130,7 @@ type Mount struct {
 
 // A host holds the facts about the machine and the account that determine a client's arguments.
 type host struct {
+	name     string // the user's name, if known
 	uid, gid int
 	groups   []int
 	cpus     int
@@ -136,6 +141,9 @@ func hostFor(as *syscall.Credential, env []string) host {
 	h := host{uid: os.Geteuid(), gid: os.Getegid(), cpus: runtime.NumCPU()}
 	if as == nil {
 		h.groups, _ = os.Getgroups()
+		if u, err := user.Current(); err == nil {
+			h.name = u.Username
+		}
 	} else {
 		h.uid, h.gid = int(as.Uid), int(as.Gid)
 	}
@@ -190,7 +198,11 @@ func (r *Runtime) arguments(o *Options, h host, name, control string) ([]string,
 	if err != nil {
 		return nil, err
 	}
-	common := append(mounts, "--env", initVariable+"="+controlPath)
+	role := controlPath
+	if r.Name == Docker {
+		role = identity{Name: h.name, UID: h.uid, GID: h.gid, Groups: h.groups}.initValue()
+	}
+	common := append(mounts, "--env", initVariable+"="+role)
 	if r.Name == Apptainer {
 		image := o.Image
 		if !filepath.IsAbs(image) {
@@ -204,10 +216,10 @@ func (r *Runtime) arguments(o *Options, h host, name, control string) ([]string,
 		"--security-opt", "label=disable", "--workdir", "/", "--entrypoint", initPath}
 	if r.Name == Podman { // Without privileges, the container's root is the client's user.
 		own = append(own, "--quiet", "--http-proxy=false", "--user", "0:0")
-	} else {
-		own = append(own, "--security-opt", "no-new-privileges", "--user", fmt.Sprintf("%d:%d", h.uid, h.gid))
-		for _, group := range h.groups {
-			own = append(own, "--group-add", strconv.Itoa(group))
+	} else { // Only init may run as root, so the image's health check is turned off; see identity.
+		own = append(own, "--security-opt", "no-new-privileges", "--user", "0:0", "--no-healthcheck")
+		if h.uid != 0 {
+			own = append(own, "--cap-drop=ALL", "--cap-add=CHOWN", "--cap-add=DAC_OVERRIDE", "--cap-add=SETGID", "--cap-add=SETUID")
 		}
 	}
 	if o.CPUs > 0 && r.isPrivileged(h) { // Docker rejects more CPUs than the machine has.

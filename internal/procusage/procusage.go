@@ -116,6 +116,16 @@ func measure(proc string, root int, peak int64) (u Usage) {
 	return u
 }
 
+// childrenOf returns the PIDs of the children of the process with the given directory in /proc.
+func childrenOf(dir string) (pids []string) {
+	threads, _ := os.ReadDir(dir + "/task")
+	for _, t := range threads {
+		children, _ := os.ReadFile(dir + "/task/" + t.Name() + "/children")
+		pids = append(pids, strings.Fields(string(children))...)
+	}
+	return pids
+}
+
 // clockTick is the unit of the times in /proc, USER_HZ.
 const clockTick = 10 * time.Millisecond
 

@@ -37,7 +37,7 @@ func Number(text string) int {
 
 // The targets of a signal. The empty target means Main.
 const (
-	Main  = "main"  // the process that the worker started
+	Main  = "main"  // the process that the worker started, or the programs of a command line
 	Group = "group" // that process's group, which includes most of its descendants
 	Steps = "steps" // the srun processes among its descendants, which forward the signal to their ranks
 )

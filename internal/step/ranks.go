@@ -29,6 +29,8 @@ type nodeStep struct {
 	stream *stream
 	ranks  []*process
 	killed atomic.Bool // the process groups have been killed
+
+	termination termination
 }
 
 // A process is a running rank.
@@ -104,6 +106,7 @@ func runRanks(s *stream, req *Request, stop <-chan struct{}) (code int, hungUp c
 		})
 	}
 	exits.Wait()
+	n.awaitCleanup(codes)
 	n.killLeftovers()
 	outputs.Wait()
 	s.send(frameDone, 0, nil)
@@ -282,15 +285,6 @@ func (n *nodeStep) deliver(input <-chan []byte) {
 			}
 		}
 		n.stream.send(frameAck, 0, nil)
-	}
-}
-
-// signal sends a signal to the ranks' process groups, unless the step has ended.
-func (n *nodeStep) signal(sig syscall.Signal) {
-	for _, p := range n.ranks {
-		if !n.killed.Load() {
-			_ = syscall.Kill(-p.cmd.Process.Pid, sig)
-		}
 	}
 }
 

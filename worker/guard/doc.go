@@ -30,6 +30,15 @@
 // more commands under that lease. Deadlines use the boot-time clock, which keeps running while the
 // machine is suspended.
 //
+// # Stopping a command
+//
+// SIGTERM from the owner reaches the command's group, descendants and orphans. The command then ends
+// with its last process instead of its first, or when the owner sends SIGKILL.
+//
+// A batch system or service manager signals every process, including the guard. The guard then reports
+// all commands as interrupted, whatever their exit codes. The signals arrive in any order, so the guard
+// briefly delays the report of an exit that a signal may have caused.
+//
 // # Failure handling
 //
 //	event                 detection                  response
@@ -80,7 +89,7 @@
 //	owner → guard
 //	  extend    L  lease 8B, deadline 8B    set the lease's deadline
 //	  start     S  Request                  run a command
-//	  signal    K  command 8B, signal 4B    signal the command's process group
+//	  signal    K  command 8B, signal 4B    signal the command
 //	  revoke    F  lease 8B                 end all leases up to this one and kill their commands
 //	  warn      T  nanoseconds 8B           foreground only: send SIGTERM this long before the deadline
 //
@@ -93,7 +102,9 @@
 //	guard → owner
 //	  ready     r                           the guard can start commands
 //	  extended  l  lease 8B, deadline 8B    acknowledges extend
-//	  started   s  command 8B, pid 4B       omitted for commands that exit within milliseconds
+//	  started   s  command 8B, pid 4B       omitted for commands that exit within milliseconds;
+//	                                        repeated with 0 if a command outlasts its first process
+//	  interrupted  i  command 8B            a shutdown has begun; only if the owner asks for it
 //	  ended     e  End                      also sent for commands that failed to start
 //	  revoked   f  lease 8B                 all commands up to this lease are dead
 //
@@ -104,7 +115,8 @@
 //	owner       supervisor_client.go, supervisor_connection.go, watchdog.go;
 //	            lock_command_client.go for mw lock
 //	guard       supervisor_main_loop.go, lease_expiry_kill.go, spawn.go, output_capture.go,
-//	            output_quota.go, reap.go; lock_command_supervisor.go for mw lock
+//	            output_quota.go, reap.go, grace_period.go, shutdown_detection.go;
+//	            lock_command_supervisor.go and lock_command_signals.go for mw lock
 //	sentinel    orphan_killer_process.go
 //	shared      pipe_framing.go, pipe_message_encoding.go, kill_by_env_tag.go,
 //	            process_syscalls_linux.go, process_syscalls_other.go

@@ -27,6 +27,28 @@ func tagOf(environ iter.Seq[string]) string {
 	return instance + " " + fence
 }
 
+// processTag returns the tag of a process, or "" if it has none. See processEnviron for the unsure result.
+func processTag(pid int) (tag string, unsure bool) {
+	environ, unsure := processEnviron(pid)
+	return tagOf(slices.Values(environ)), unsure
+}
+
+// An identity distinguishes the commands that share a tag, because one transaction has assigned them.
+type identity struct{ tag, task, index string }
+
+func identityOf(environ []string) identity {
+	id := identity{tag: tagOf(slices.Values(environ))}
+	for _, entry := range environ {
+		switch name, value, _ := strings.Cut(entry, "="); name {
+		case "MW_TASK_ID":
+			id.task = value
+		case "MW_INDEX":
+			id.index = value
+		}
+	}
+	return id
+}
+
 // instanceOf returns the worker instance in a tag, or "" for an empty tag.
 func instanceOf(tag string) string {
 	entry, _, _ := strings.Cut(tag, " MW_FENCE=")

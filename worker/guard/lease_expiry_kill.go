@@ -47,7 +47,7 @@ func (g *guard) revokeLocked(lease uint64) {
 		}
 		c.revoked = true
 		if c.pid != 0 {
-			_ = syscall.Kill(-c.pid, syscall.SIGKILL)
+			c.signalGroupLocked(syscall.SIGKILL)
 		}
 	}
 	g.reportRevokedLocked()
@@ -55,7 +55,7 @@ func (g *guard) revokeLocked(lease uint64) {
 
 // reportRevokedLocked sends the "revoked" frame once all processes of the revoked lease are dead.
 func (g *guard) reportRevokedLocked() {
-	if g.killing == 0 || len(g.forking) > 0 || len(g.pids) > 0 || g.orphanCount > 0 {
+	if g.killing == 0 || len(g.forking) > 0 || len(g.pids) > 0 || g.lingering > 0 || g.orphanCount > 0 {
 		return
 	}
 	g.events.send(appendNumber(nil, frameRevoked, g.killing))

@@ -3,7 +3,7 @@ package guard
 import (
 	"syscall"
 
-	"github.com/mwqueue/mw/internal/procusage"
+	"github.com/mwqueue/mw/internal/proctree"
 )
 
 // countLeftoversLocked returns the number of processes that the command c, which has exited but is
@@ -31,7 +31,7 @@ func (g *guard) countLeftoversLocked(c *child, leader int) (n int) {
 				continue
 			}
 		}
-		if procusage.KeepsRunning(pid) {
+		if proctree.KeepsRunning(pid) {
 			n++
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/boottime"
+	"github.com/mwqueue/mw/internal/proctree"
 )
 
 const (
@@ -41,7 +42,7 @@ func ForegroundSignals() []os.Signal {
 //	extend, alarm  -> SIGTERM before the deadline, SIGKILL at the deadline
 //	signal         -> forward it, unless the command has already received it
 //	revoke, EOF    -> SIGKILL to all descendants
-//	command exits  -> SIGKILL to all remaining descendants
+//	command exits  -> SIGKILL to all remaining descendants, once they have handled their signal
 //	no killable children are left -> report the exit
 type foreground struct {
 	events io.Writer
@@ -56,6 +57,9 @@ type foreground struct {
 	kill      <-chan time.Time        // fires when it is time to kill again; nil before the first kill
 	pause     time.Duration           // the current delay between kills
 	denied    int                     // kills that failed for lack of permission since timeIsOver became true
+
+	terminated []proctree.Process // the processes to which the guard has sent SIGTERM
+	cleanup    <-chan time.Time   // fires when it is time to call awaitCleanup
 }
 
 // message is a frame from the owner.
@@ -170,9 +174,9 @@ func (g *foreground) run(requests <-chan message, signals <-chan os.Signal) {
 		case sig := <-signals:
 			g.received[sig] = time.Now()
 		case sig := <-g.forward:
-			if time.Since(g.received[sig]) > 2*groupWait {
-				g.signal(sig)
-			}
+			g.forwardSignal(sig)
+		case <-g.cleanup:
+			g.awaitCleanup()
 		case status := <-ended:
 			g.ended(status)
 		case <-g.kill:
@@ -229,13 +233,7 @@ func (g *foreground) checkLease() {
 	}
 }
 
-func (g *foreground) signal(sig syscall.Signal) {
-	if g.pid != 0 {
-		_ = syscall.Kill(g.pid, sig)
-	}
-}
-
-// ended records the command's exit status and kills its remaining descendants.
+// ended records the command's exit status and schedules the kill of its remaining descendants.
 func (g *foreground) ended(status syscall.WaitStatus) {
 	g.pid = 0 // the PID may be reused from here on
 	if status.Signaled() {
@@ -243,7 +241,7 @@ func (g *foreground) ended(status syscall.WaitStatus) {
 	} else {
 		g.end.Code = status.ExitStatus()
 	}
-	g.killAll()
+	g.cleanup = time.After(groupWait) // The exit may have overtaken a signal to the whole group.
 }
 
 // killAll kills all descendants, and makes the event loop repeat the kill until none is left.

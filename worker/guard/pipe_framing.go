@@ -31,6 +31,8 @@ const (
 	frameStarted  = 's'
 	frameEnded    = 'e'
 	frameRevoked  = 'f'
+
+	frameInterrupted = 'i'
 )
 
 // maxFrame is the maximum frame size. It is large enough for any task, because a task's znode holds

@@ -59,7 +59,7 @@ type End struct {
 
 	// GuardDied is true if the guard died, so the command's exit status is unknown. If the guard
 	// died before it became ready, the Unstarted field is true too, because the command cannot have
-	// run.
+	// run. Unstarted is also true if a shutdown has prevented the start; see [ErrShutdown].
 	GuardDied bool
 	Unstarted bool
 
@@ -79,7 +79,8 @@ type End struct {
 	Warned     bool
 	Unkillable bool
 
-	id uint64
+	id       uint64
+	finished bool // the command exited by itself, and the report was delayed; see holdTime
 }
 
 // ErrNoInterpreter describes the case in which executing a file fails with ENOENT although the file
@@ -172,6 +173,8 @@ const (
 	whyRevoked = 1 << iota
 	whyWarned
 	whyUnkillable
+	whyUnstarted
+	whyFinished
 )
 
 // leftoversShift places End.Leftovers above the flags, where older workers ignore it. They would
@@ -184,7 +187,9 @@ const usageEnv = "MW_GUARD_USAGE"
 
 func (e *End) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, e.id)
-	b = binary.AppendUvarint(b, bit(e.Revoked, whyRevoked)|bit(e.Warned, whyWarned)|bit(e.Unkillable, whyUnkillable)|uint64(e.Leftovers)<<leftoversShift)
+	why := bit(e.Revoked, whyRevoked) | bit(e.Warned, whyWarned) | bit(e.Unkillable, whyUnkillable) |
+		bit(e.Unstarted, whyUnstarted) | bit(e.finished, whyFinished)
+	b = binary.AppendUvarint(b, why|uint64(e.Leftovers)<<leftoversShift)
 	b = binary.AppendUvarint(b, uint64(e.Errno))
 	b = binary.AppendUvarint(b, bit(e.GuardFault, 1))
 	b = binary.AppendVarint(b, int64(e.Code))
@@ -205,6 +210,7 @@ func (e *End) decode(b []byte) error {
 	id, why := p.uint(), p.uint()
 	*e = End{
 		id: id, Revoked: why&whyRevoked != 0, Warned: why&whyWarned != 0, Unkillable: why&whyUnkillable != 0, Leftovers: int(why >> leftoversShift),
+		Unstarted: why&whyUnstarted != 0, finished: why&whyFinished != 0,
 		Errno: syscall.Errno(p.uint()), GuardFault: p.uint() != 0, Code: int(p.int()), Signal: syscall.Signal(p.int()),
 	}
 	for _, o := range []*Output{&e.Stdout, &e.Stderr} {

@@ -272,39 +272,38 @@ func killIf(pid int, matches func() bool) error {
 	return unix.Kill(pid, unix.SIGKILL)
 }
 
-// processTag returns the tag of a process (see tagOf), or "" if it has none. The unsure result is
-// true if a tag may still appear, because a process shows an empty environment during exec. Zombies
-// and kernel threads never have a tag.
+// processEnviron returns the environment of a process. The unsure result is true if it may still appear,
+// because a process shows an empty environment during exec. Zombies and kernel threads have none.
 //
 // Without CAP_SYS_PTRACE, which most containers drop, root cannot read the environment of other
-// users' processes. processTag then retries with the permissions of the process's owner.
-func processTag(pid int) (tag string, unsure bool) {
+// users' processes. processEnviron then retries with the permissions of the process's owner.
+func processEnviron(pid int) (environ []string, unsure bool) {
 	proc := fmt.Sprintf("/proc/%d/", pid)
-	tag, unsure, err := readTag(proc)
+	environ, unsure, err := readEnviron(proc)
 	if !errors.Is(err, fs.ErrPermission) || os.Geteuid() != 0 {
-		return tag, unsure
+		return environ, unsure
 	}
 	var owner unix.Stat_t
 	if unix.Stat(proc, &owner) != nil || owner.Uid == 0 {
-		return "", false
+		return nil, false
 	}
 	_ = (&account.Account{UID: owner.Uid, GID: owner.Gid}).Do(func() error {
-		tag, unsure, _ = readTag(proc)
+		environ, unsure, _ = readEnviron(proc)
 		return nil
 	})
-	return tag, unsure
+	return environ, unsure
 }
 
-func readTag(proc string) (tag string, unsure bool, err error) {
+func readEnviron(proc string) (entries []string, unsure bool, err error) {
 	environ, err := os.ReadFile(proc + "environ")
 	if err != nil {
-		return "", !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ESRCH) && !errors.Is(err, fs.ErrPermission), err
+		return nil, !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ESRCH) && !errors.Is(err, fs.ErrPermission), err
 	}
 	if len(environ) == 0 {
 		_, err := os.Readlink(proc + "exe")
-		return "", err == nil, nil
+		return nil, err == nil, nil
 	}
-	return tagOf(strings.SplitSeq(string(environ), "\x00")), false, nil
+	return strings.Split(string(environ), "\x00"), false, nil
 }
 
 // openPipe creates a close-on-exec pipe.

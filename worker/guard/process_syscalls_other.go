@@ -68,7 +68,7 @@ func (*orphanList) read() (pids []int, mixed bool) { return nil, false }
 
 func processes() []int { return nil }
 
-func processTag(int) (tag string, unsure bool) { return "", false }
+func processEnviron(int) (environ []string, unsure bool) { return nil, false }
 
 func killIf(int, func() bool) error { return syscall.ESRCH }
 

@@ -34,28 +34,27 @@ func (g *guard) childless() bool {
 }
 
 // reap reaps one child, which is a command or an orphan. For a command, it also kills the rest of
-// the process group.
+// the process group, unless the command is in its grace period or its report is delayed.
 func (g *guard) reap(dead exit) {
 	c := g.commandOf(dead.pid)
+	if c != nil && time.Since(c.began) >= monitorDelay { // The shortest commands skip the cost.
+		g.syncSignals()
+	}
 	g.reaping.Lock()
 	leftovers := 0
 	if c != nil {
 		leftovers = g.countLeftoversLocked(c, dead.pid)
 	}
 	g.mu.Lock()
-	if c != nil {
-		c.end.Leftovers = leftovers
-		// Kill the group before reaping: the zombie keeps the group ID from being reused.
-		_ = syscall.Kill(-dead.pid, syscall.SIGKILL)
-	}
 	status, used := dead.reap()
 	unmonitored := false
 	if c != nil {
 		delete(g.pids, dead.pid)
-		c.setEnd(status)
+		c.end.Leftovers = leftovers
 		if g.reportsUsage {
 			c.end.Usage = procusage.FromRusage(&used)
 		}
+		g.exitedLocked(c, status)
 		unmonitored, c.monitored = !c.monitored, true
 	}
 	g.mu.Unlock()
@@ -63,7 +62,14 @@ func (g *guard) reap(dead exit) {
 	g.sweepLocked()
 	g.reaping.Unlock()
 
-	if c != nil {
+	switch {
+	case c == nil:
+	case c.lingering:
+		if unmonitored {
+			g.copyOutputs(c)
+		}
+		go g.linger(c)
+	default:
 		g.finishOutputs(c, unmonitored)
 		g.partEnded(c)
 	}
@@ -100,14 +106,24 @@ func (g *guard) awaitForksLocked(enough func() bool) {
 	}
 }
 
-func (c *child) setEnd(status syscall.WaitStatus) {
-	c.reaped = true
-	c.end.Revoked = c.revoked
+// exitedLocked records the exit of a command's first process, and decides whether the command lingers.
+func (g *guard) exitedLocked(c *child, status syscall.WaitStatus) {
 	if status.Signaled() {
 		c.end.Signal = status.Signal()
 	} else {
 		c.end.Code = status.ExitStatus()
 	}
+	hold := g.holdLocked(c)
+	if c.revoked || !c.stopping && (c.killed || hold <= 0) {
+		// The group's ID is not reused while it has members, nor before the PID space wraps around.
+		c.signalGroupLocked(syscall.SIGKILL)
+		c.reaped, c.end.Revoked = true, c.revoked
+		return
+	}
+	c.lingering, c.holdUntil = true, time.Now().Add(hold)
+	c.end.finished = !c.stopping && !c.end.Terminated()
+	g.lingering++
+	g.events.send(appendCommand(nil, frameStarted, c.id, 0)) // The PID may be reused.
 }
 
 // partEnded is called when a command's process, stdout or stderr has finished. The last of the
@@ -208,7 +224,7 @@ func (g *guard) withoutCommands(children []int) (list []int, live map[string]boo
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	list = slices.DeleteFunc(children, func(pid int) bool { return g.pids[pid] != nil })
-	if g.killing != 0 || len(g.pids)+len(g.forking) == 0 {
+	if g.killing != 0 || len(g.pids)+len(g.forking)+g.lingering == 0 {
 		return list, nil
 	}
 	live = make(map[string]bool, len(g.children))

@@ -21,6 +21,10 @@ func (g *guard) start(c *child) {
 	c.end.id = c.id
 	g.mu.Lock()
 	g.children[c.id] = c
+	if g.refuseLocked(c) {
+		g.mu.Unlock()
+		return
+	}
 	g.starts = append(g.starts, c)
 	g.mu.Unlock()
 	g.toStart.release()
@@ -148,7 +152,7 @@ func (g *guard) spawned(c *child, fork uint64, pid int) {
 	g.pids[pid] = c
 	g.unmonitored = append(g.unmonitored, c)
 	if c.signal != 0 {
-		_ = syscall.Kill(-pid, c.signal)
+		g.signalLocked(c, c.signal)
 	}
 	if c.revoked {
 		_ = syscall.Kill(-pid, syscall.SIGKILL)

@@ -92,7 +92,7 @@ func (l *Launcher) Start(ctx context.Context, r Request) (*Command, error) {
 			return nil, err
 		}
 		if p != nil {
-			c := &Command{id: l.commands.Add(1), tag: r.tag, link: p, ended: make(chan End, 1)}
+			c := &Command{id: l.commands.Add(1), tag: r.tag, link: p, ended: make(chan End, 1), interrupted: make(chan struct{}, 1)}
 			r.id = c.id
 			l.Expect(instanceOf(r.tag))
 			if p.add(c) {
@@ -224,7 +224,7 @@ func helperCommand(argv []string) *exec.Cmd {
 // pipe, which the guard holds open until it exits.
 func (l *Launcher) connectLocked(cmd *exec.Cmd, requests, events *os.File) {
 	cmd.Stdin, cmd.Stdout = requests, events
-	cmd.Env = append(cmd.Env, usageEnv+"=1")
+	cmd.Env = append(cmd.Env, usageEnv+"=1", shutdownEnv+"=1")
 	if l.held != nil {
 		cmd.ExtraFiles = append(cmd.ExtraFiles, l.held)
 	}
@@ -290,26 +290,52 @@ type Command struct {
 	link  *link
 	pid   int      // 0 until the guard reports the start; guarded by link.mu
 	ended chan End // buffered; receives exactly one value
+
+	interrupted chan struct{} // buffered; receives a value before the ended channel if there is a shutdown
 }
 
-// Wait waits for the command to exit. If ctx is done first, Wait sends SIGTERM to the command's
-// process group, and SIGKILL after the grace period. The cause result is the context's cause in
-// that case, and nil if the command exited by itself.
+// Wait waits for the command to exit. If ctx is done first, Wait sends SIGTERM to all of the command's
+// processes, and SIGKILL to those that are left after the grace period. The cause result is the context's
+// cause in that case, [ErrShutdown] after a shutdown, and nil if the command exited by itself.
 func (c *Command) Wait(ctx context.Context, grace time.Duration) (e End, cause error) {
 	sampler := procusage.Start(c.PID)
 	defer func() { e.Usage = e.Usage.Max(sampler.Stop()) }()
 	select {
-	case e := <-c.ended:
-		return e, nil
+	case e = <-c.ended:
+	case <-c.interrupted:
+		return c.awaitShutdown(ctx, grace), ErrShutdown
 	case <-ctx.Done():
+		if e = c.stop(grace); !e.finished {
+			return e, context.Cause(ctx)
+		}
 	}
-	cause = context.Cause(ctx)
+	if len(c.interrupted) > 0 {
+		return e, ErrShutdown
+	}
+	return e, nil
+}
+
+// awaitShutdown gives a command the grace period to handle the signal of a shutdown, because a second
+// signal could abort its cleanup. It then stops the command as usual, in case the signal has missed it.
+func (c *Command) awaitShutdown(ctx context.Context, grace time.Duration) End {
+	ctx, cancel := context.WithTimeout(ctx, grace)
+	defer cancel()
+	select {
+	case e := <-c.ended:
+		return e
+	case <-ctx.Done():
+		return c.stop(grace)
+	}
+}
+
+// stop sends SIGTERM, and SIGKILL after the grace period, and waits for the command to exit.
+func (c *Command) stop(grace time.Duration) End {
 	c.signal(syscall.SIGTERM)
 	timeout := time.NewTimer(grace)
 	defer timeout.Stop()
 	select {
 	case e := <-c.ended:
-		return e, cause
+		return e
 	case <-timeout.C:
 	}
 	before, _ := c.link.extensions()
@@ -318,25 +344,25 @@ func (c *Command) Wait(ctx context.Context, grace time.Duration) (e End, cause e
 	for {
 		select {
 		case e := <-c.ended:
-			return e, cause
+			return e
 		case <-timeout.C:
 		}
 		// If the guard has acknowledged a later lease extension, it has also sent the SIGKILL.
 		if _, acked := c.link.extensions(); acked > before {
-			return End{id: c.id, Signal: syscall.SIGKILL, Stuck: true}, cause
+			return End{id: c.id, Signal: syscall.SIGKILL, Stuck: true}
 		}
 		timeout.Reset(time.Second)
 	}
 }
 
-// PID returns the command's process ID, or 0 if the guard has not reported it.
+// PID returns the command's process ID, or 0 if the guard has not reported it or the process has exited.
 func (c *Command) PID() int {
 	c.link.mu.Lock()
 	defer c.link.mu.Unlock()
 	return c.pid
 }
 
-// signal signals the command's process group, if the command has not ended.
+// signal signals the command, if it has not ended.
 func (c *Command) signal(sig syscall.Signal) {
 	c.link.write(appendCommand(nil, frameSignal, c.id, int(sig)))
 }

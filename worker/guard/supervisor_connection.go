@@ -121,6 +121,14 @@ func (p *link) handle(kind byte, payload []byte) error {
 		if c := p.commands[id]; c != nil {
 			c.pid = pid
 		}
+	case frameInterrupted:
+		id, err := decodeNumber(payload)
+		if err != nil {
+			return err
+		}
+		if c := p.commands[id]; c != nil {
+			wake(c.interrupted)
+		}
 	case frameEnded:
 		var e End
 		if err := e.decode(payload); err != nil {

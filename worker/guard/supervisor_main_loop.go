@@ -61,6 +61,7 @@ type guard struct {
 	quota  quota
 
 	reportsUsage bool // see usageEnv
+	shutdown     shutdownState
 
 	// The forked channel wakes an idle reapLoop, and the begun channel wakes an idle monitorLoop.
 	forked, begun chan struct{}
@@ -83,6 +84,7 @@ type guard struct {
 	revoked     uint64            // all leases up to this number have ended
 	killing     uint64            // a revoked lease whose processes may still be alive, or 0
 	orphanCount int               // number of orphans that sweepLocked last found
+	lingering   int               // number of commands that linger; see stopState
 	closing     bool
 
 	// reaping is held while children are reaped and while orphans are listed and killed. Lock it
@@ -106,11 +108,13 @@ type child struct {
 
 	// These fields are guarded by guard.mu until the child is reaped, and are constant afterwards.
 	pid       int
-	monitored bool // output copying has started, or the command was reaped
-	reaped    bool
+	monitored bool           // output copying has started, or the command was reaped
+	reaped    bool           // the first process was reaped, and the command does not linger
 	revoked   bool           // the command's lease has ended
 	signal    syscall.Signal // a signal that arrived before the start
 	end       End
+
+	stopState
 }
 
 func newGuard(out io.Writer) (*guard, error) {
@@ -153,6 +157,9 @@ func ignoreSignals() {
 // goroutines run until the process exits.
 func (g *guard) run(requests *frameReader) error {
 	g.events.send(appendReady(nil)) // Until the owner receives the "ready" frame, it can assume that no command has started.
+	if os.Getenv(shutdownEnv) != "" {
+		g.watchShutdown()
+	}
 	dead := make(chan struct{})
 	go g.events.writeLoop()
 	go g.alarmLoop()
@@ -226,8 +233,7 @@ func (g *guard) serve(kind byte, payload []byte) error {
 	return nil
 }
 
-// signal sends a signal to a command's process group. If the command has not started yet, it is
-// never started.
+// signal sends a signal to a command. If the command has not started yet, it is never started.
 func (g *guard) signal(id uint64, sig syscall.Signal) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -237,8 +243,18 @@ func (g *guard) signal(id uint64, sig syscall.Signal) {
 	case c.pid == 0:
 		c.signal = sig
 	default:
-		_ = syscall.Kill(-c.pid, sig) // the group leader is not reaped yet, so the group ID is still valid
+		g.signalLocked(c, sig)
 	}
+}
+
+// signalLocked signals a command that has started. SIGTERM starts its grace period, and SIGKILL ends it.
+func (g *guard) signalLocked(c *child, sig syscall.Signal) {
+	if sig == syscall.SIGTERM {
+		g.stopLocked(c)
+		return
+	}
+	c.killed = c.killed || sig == syscall.SIGKILL
+	c.signalGroupLocked(sig)
 }
 
 // close kills all commands. It is called when the owner has died or closed the guard.

@@ -34,7 +34,7 @@ Examples:
    mw signal 42 USR1
    mw signal --to group 42.7 STOP`,
 		Flags: append([]cli.Flag{
-			&cli.StringFlag{Name: "to", Usage: "send the signal to `TARGET`: main (the command's first process), group (its process group) or steps (programs that srun started)", DefaultText: signals.Main},
+			&cli.StringFlag{Name: "to", Usage: "send the signal to `TARGET`: main (the command's program), group (its process group) or steps (programs that srun started)", DefaultText: signals.Main},
 		}, cmdline.ServiceFlags()...),
 		Action: func(c *cli.Context) error {
 			args := c.Args().Slice()

@@ -1,0 +1,121 @@
+package guard
+
+import (
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/mwqueue/mw/internal/proctree"
+)
+
+// stopState is the part of a [child] that decides whether the command ends with its first process.
+// It is guarded by guard.mu.
+type stopState struct {
+	stopping    bool // the command is in its grace period, and ends with its last process
+	interrupted bool // a shutdown has started the grace period
+	killed      bool // the grace period is over
+
+	searches int                // calls of terminate that are in progress
+	found    []proctree.Process // the processes that terminate has found
+
+	lingering bool      // the first process was reaped, but the command has not ended
+	holdUntil time.Time // see holdTime
+	groupGone bool      // the process group is empty, so its ID may be reused
+}
+
+// signalGroupLocked signals the process group of a command that has started and has not ended.
+func (c *child) signalGroupLocked(sig syscall.Signal) {
+	if !c.groupGone {
+		_ = syscall.Kill(-c.pid, sig)
+	}
+}
+
+// stopLocked starts the grace period of a command that has started.
+func (g *guard) stopLocked(c *child) {
+	if c.end.finished && !c.interrupted {
+		return
+	}
+	c.stopping = true
+	c.searches++
+	go g.terminate(c) // A stuck process can block readers of /proc.
+}
+
+// terminate sends SIGTERM to all processes of a command.
+func (g *guard) terminate(c *child) {
+	roots := g.orphansOf(c)
+	g.mu.Lock()
+	group := c.pid
+	if c.groupGone || c.reaped {
+		group = 0
+	} else if !c.lingering {
+		roots = append(roots, c.pid)
+	}
+	g.mu.Unlock()
+
+	found := proctree.Terminate(group, roots...)
+
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	c.found = append(c.found, found...)
+	c.searches--
+}
+
+// orphansOf returns the orphans that have the command's environment.
+func (g *guard) orphansOf(c *child) []int {
+	if c.tag == "" {
+		return nil
+	}
+	g.reaping.Lock()
+	list, _ := g.orphanList.read()
+	g.reaping.Unlock()
+	own := identityOf(c.Env)
+	return slices.DeleteFunc(list, func(pid int) bool {
+		environ, _ := processEnviron(pid)
+		return identityOf(environ) != own
+	})
+}
+
+// linger waits until a command whose first process was reaped may end. It then kills the remaining
+// processes and reports the exit. It runs in its own goroutine.
+func (g *guard) linger(c *child) {
+	for pause := time.Millisecond; !g.tryEnd(c); pause = min(2*pause, proctree.PollInterval) {
+		time.Sleep(pause)
+	}
+	g.mu.Lock()
+	found := c.found
+	g.mu.Unlock()
+	for _, p := range append(proctree.Walk(nil, g.orphansOf(c)...), found...) {
+		_ = p.Signal(syscall.SIGKILL)
+	}
+
+	g.reaping.Lock()
+	g.sweepLocked()
+	g.reaping.Unlock()
+	g.finishOutputs(c, false)
+	g.partEnded(c)
+}
+
+// tryEnd ends a lingering command, unless it has to wait for processes or for its hold time.
+func (g *guard) tryEnd(c *child) bool {
+	g.mu.Lock()
+	c.groupGone = c.groupGone || !proctree.GroupExists(c.pid)
+	before := c.stopState
+	g.mu.Unlock()
+
+	waits := time.Now().Before(before.holdUntil)
+	if before.stopping {
+		waits = before.searches > 0 || !before.groupGone || proctree.AnyRunning(before.found) || len(g.orphansOf(c)) > 0
+	} else if !waits {
+		g.syncSignals()
+	}
+
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if (waits || c.stopping != before.stopping) && !c.killed && !c.revoked {
+		return false
+	}
+	c.signalGroupLocked(syscall.SIGKILL)
+	c.reaped, c.end.Revoked = true, c.revoked && !c.end.finished
+	g.lingering--
+	return true
+}

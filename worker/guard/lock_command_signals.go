@@ -1,0 +1,64 @@
+package guard
+
+import (
+	"os"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/mwqueue/mw/internal/proctree"
+)
+
+// forwardSignal passes on a signal from the owner, unless the command has received it with its group.
+func (g *foreground) forwardSignal(sig syscall.Signal) {
+	group, err := syscall.Getpgid(g.pid)
+	hasLeftGroup := err == nil && group != syscall.Getpgrp() // as timeout(1) does
+	if hasLeftGroup || time.Since(g.received[sig]) > 2*groupWait {
+		g.signal(sig)
+	}
+}
+
+// signal sends a signal to the command. SIGTERM also reaches the children of each process that it kills,
+// because such a process cannot pass it on.
+func (g *foreground) signal(sig syscall.Signal) {
+	if g.pid == 0 {
+		for _, p := range g.terminated {
+			_ = p.Signal(sig)
+		}
+		return
+	}
+	if sig != syscall.SIGTERM {
+		for _, pid := range proctree.MainReceivers(g.pid, sig) {
+			_ = syscall.Kill(pid, sig)
+		}
+		return
+	}
+	found := proctree.Walk(func(p proctree.Process) bool { return !p.Survives(sig) }, g.pid)
+	if len(found) == 0 { // The system has no /proc.
+		_ = syscall.Kill(g.pid, sig)
+	}
+	proctree.TerminateEach(found)
+	g.terminated = append(g.terminated, found...)
+}
+
+// awaitCleanup kills the descendants of a command that has exited, unless some are still handling a signal.
+// The lock is held in the meantime.
+func (g *foreground) awaitCleanup() {
+	descendants := proctree.Walk(nil, proctree.Children(os.Getpid())...)
+	if proctree.AnyRunning(g.terminated) || slices.ContainsFunc(descendants, g.receivedWithGroup) {
+		g.cleanup = time.After(proctree.PollInterval)
+		return
+	}
+	g.killAll()
+}
+
+// receivedWithGroup reports whether the signal that has ended the command was sent to a process group that
+// includes p.
+func (g *foreground) receivedWithGroup(p proctree.Process) bool {
+	if p.Group != syscall.Getpgrp() {
+		return false
+	}
+	_, terminated := g.received[syscall.SIGTERM]
+	_, received := g.received[g.end.Signal]
+	return terminated || received && !p.Ignores(g.end.Signal)
+}
