@@ -12,11 +12,13 @@ Start a queue with `mw dev`, and a worker with `python -m mwqueue worker MODULE`
 """
 
 from ._array import ArrayHandle
+from ._classes import register_type
 from ._client import Client, default_client, set_default_client
 from ._errors import (
     APIError,
     ConfigError,
     Error,
+    IncompatibleCall,
     KeyUsed,
     NotFound,
     Permanent,
@@ -37,6 +39,7 @@ from ._inline import inline
 from ._job import Job, current_job, middleware, progress
 from ._options import CommandOptions, Options
 from ._schedules import Schedule, Schedules
+from ._submit_hooks import PendingSubmit, before_submit
 from ._task import AsyncTask, Call, Task, submit_all, task
 from ._workflow import ArrayStep, Step, Workflow, WorkflowHandle
 
@@ -54,10 +57,12 @@ __all__ = [
     "Error",
     "Executor",
     "Handle",
+    "IncompatibleCall",
     "Job",
     "KeyUsed",
     "NotFound",
     "Options",
+    "PendingSubmit",
     "Permanent",
     "Progress",
     "RemoteTraceback",
@@ -78,12 +83,14 @@ __all__ = [
     "Workflow",
     "WorkflowHandle",
     "as_completed",
+    "before_submit",
     "current_job",
     "default_client",
     "gather",
     "inline",
     "middleware",
     "progress",
+    "register_type",
     "set_default_client",
     "submit_all",
     "task",

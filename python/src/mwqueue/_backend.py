@@ -11,10 +11,12 @@ from typing import Protocol
 
 from ._codec import encode
 from ._config import Login
-from ._errors import APIError, NotFound, ResultError
+from ._errors import APIError, KeyUsed, NotFound, ResultError
 from ._fork import PerProcess
 from ._http import Document, Transport
+from ._key_conflicts import resubmit
 from ._parent import current_parent, lending
+from ._submit_hooks import run_hooks
 from ._submitter import Submission, Submitter
 from ._watcher import Watcher
 
@@ -69,19 +71,19 @@ class HTTPBackend:
         self._submitter = PerProcess(functools.partial(Submitter, self.http))
         self._watcher = PerProcess(functools.partial(Watcher, self.http))
 
-    def _encode(self, request: Document) -> bytes:
-        """Encode a request with an idempotency key, which makes it safe to repeat after a lost response."""
+    def _with_key(self, request: Document) -> Document:
+        """Return a request with an idempotency key, which makes it safe to repeat after a lost response."""
         if "key" in request or "unique" in request:
-            return encode(request).encode()
+            return request
         if not (parent := current_parent()):
-            return encode({**request, "key": "py-" + os.urandom(12).hex()}).encode()
+            return {**request, "key": "py-" + os.urandom(12).hex()}
         prefix = parent.child_key(encode(request))
         keys = (f"{prefix}-{number}" for number in itertools.count())
         key = next(keys)
         # An unsuccessful child of an earlier attempt keeps its key, so its replacement needs the next key.
         while not parent.is_first_attempt and not request.get("at-most-once") and self._is_unsuccessful(key):
             key = next(keys)
-        return encode({**_as_child(request), "key": key}).encode()
+        return {**_as_child(request), "key": key}
 
     def _is_unsuccessful(self, key: str) -> bool:
         try:
@@ -93,14 +95,19 @@ class HTTPBackend:
             raise
         return bool(outcome["state"] != "done")
 
+    def _encode(self, request: Document) -> tuple[bytes, frozenset[str]]:
+        """Return a request's body, and the names of the labels that hooks have added."""
+        final = run_hooks(self._with_key(request))
+        return encode(final).encode(), frozenset(final.get("label", ())).difference(request.get("label", ()))
+
     def _submission(self, request: Document) -> Submission:
-        body = self._encode(request)
+        body, hook_labels = self._encode(request)
         if len(body) > _MAX_REQUEST:
             raise ValueError(
                 f"the arguments have {len(body)} bytes, over the limit of 64 MiB; pass their location instead"
             )
         # The API accepts an array only alone. A unique key does not make the bisection of a batch safe.
-        return Submission(body, alone="values" in request or "unique" in request)
+        return Submission(body, hook_labels, alone="values" in request or "unique" in request)
 
     def submit(self, requests: Sequence[Document]) -> list[Future[Document]]:
         submissions = [self._submission(request) for request in requests]
@@ -114,7 +121,12 @@ class HTTPBackend:
         return self._watcher.get().wait(ref, timeout)
 
     def submit_workflow(self, request: Document) -> Document:
-        return self.http.call("POST", "/workflows", self._encode(request))
+        body, hook_labels = self._encode(request)
+        send = functools.partial(self.http.call, "POST", "/workflows")
+        try:
+            return send(body)
+        except KeyUsed as error:
+            return resubmit(self.http, send, body, hook_labels, error)
 
     def watch(self, refs: Sequence[Document]) -> list[Future[Document]]:
         return self._watcher.get().watch(refs)

@@ -12,6 +12,7 @@ from typing import Any, Self, TypeVar, Unpack, overload
 from ._aio import in_thread
 from ._array import ArrayHandle
 from ._backend import Backend, HTTPBackend
+from ._classes import Classes
 from ._config import find_login
 from ._handle import Decoder, Handle
 from ._http import Document
@@ -24,9 +25,9 @@ T = TypeVar("T")
 Command = str | Sequence[str | os.PathLike[str]]
 
 
-def json_decoder(hint: Any) -> Decoder[Any]:
+def json_decoder(hint: Any, classes: Classes | None = None) -> Decoder[Any]:
     """Return the decoder for a handler's result of the given type."""
-    return functools.partial(decode_result, hint=hint)
+    return functools.partial(decode_result, hint=hint, classes=classes)
 
 
 def text_decoder(task_id: str, data: bytes) -> str:

@@ -1,4 +1,4 @@
-"""JSON encoding of arguments and results. Type annotations drive the decoding."""
+"""Plain JSON, as other languages read and write it. Type annotations drive the decoding."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ import base64
 import contextlib
 import dataclasses
 import enum
-import functools
 import json
 import types
 import typing
@@ -17,22 +16,37 @@ from pathlib import PurePath
 from typing import Any
 from uuid import UUID
 
-RESULT_OF = "$result_of"
-"""The only key of an object that stands for the result of a workflow step."""
+from ._classes import codecs, field_types, is_model, is_numpy_scalar
+
+UNCONVERTED = (Any, int, str, float, bool, object)
+"""The annotations for which `decode` returns every value unchanged."""
+
+_JSON_TYPES = (dict, list, str, int, float, bool)
 
 
-@dataclasses.dataclass(frozen=True)
 class ResultOf:
     """A placeholder for the result of a workflow step."""
 
-    step: str
-    workflow: object
+    def __init__(self, step: str, workflow: object) -> None:
+        self.step, self.workflow = step, workflow
 
 
-def to_json(value: object) -> object:
-    """Convert a value that the `json` module does not support. It is the encoder's `default`."""
+def unsupported(value: object) -> TypeError:
+    """Return the error for a value that cannot be encoded."""
     if isinstance(value, ResultOf):
-        raise TypeError(f"the result of step {value.step!r} can be passed only to a step of the same workflow")
+        return TypeError(f"the result of step {value.step!r} can be passed only to a step of the same workflow")
+    remedy = "pass an ID, a dataclass or plain data, or give the class a codec with mwqueue.register_type"
+    return TypeError(f"cannot encode {type(value).__qualname__} as JSON; {remedy}")
+
+
+def to_json(value: Any) -> object:
+    """Convert a value that the `json` module does not support. It is the encoder's `default`."""
+    if type(value) in codecs:
+        return codecs[type(value)].encode(value)
+    if is_model(type(value)):
+        return value.model_dump(mode="json", by_alias=True)
+    if is_numpy_scalar(value) and not is_numpy_scalar(value.item()):
+        return value.item()
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value) if field.init}
     if isinstance(value, enum.Enum):
@@ -49,38 +63,49 @@ def to_json(value: object) -> object:
         return dict(value)
     if isinstance(value, abc.Set | abc.Sequence):
         return list(value)
-    raise TypeError(f"cannot encode {type(value).__qualname__} as JSON; pass an ID, a dataclass or plain data")
+    raise unsupported(value)
 
 
 encode = json.JSONEncoder(default=to_json, allow_nan=False, separators=(",", ":")).encode
 
 
-def annotations_of(owner: Any) -> dict[str, Any]:
-    """Resolve the annotations of a function or class. Names that are not importable are omitted."""
-    with contextlib.suppress(NameError, TypeError, AttributeError):
-        return typing.get_type_hints(owner)
-    hints: dict[str, Any] = {}
-    namespace = vars(__import__(owner.__module__, fromlist=["_"]))
-    for name, annotation in getattr(owner, "__annotations__", {}).items():
-        with contextlib.suppress(NameError, TypeError, AttributeError):
-            hints |= typing.get_type_hints(types.SimpleNamespace(__annotations__={name: annotation}), namespace)
-    return hints
-
-
-_field_types: abc.Callable[[Any], dict[str, Any]] = functools.cache(annotations_of)
+def accepts_object(hint: Any) -> bool:
+    """Report whether a JSON object can be a value of the annotated type."""
+    origin = typing.get_origin(hint) or hint
+    if origin in (typing.Union, types.UnionType):
+        return any(map(accepts_object, typing.get_args(hint)))
+    others = (
+        int,
+        float,
+        abc.Sequence,
+        abc.Set,
+        date,
+        time,
+        timedelta,
+        UUID,
+        Decimal,
+        PurePath,
+        enum.Enum,
+        types.NoneType,
+    )
+    return not isinstance(origin, type) or origin in codecs or not issubclass(origin, others)
 
 
 def decode(value: Any, hint: Any) -> Any:
     """Restore the types that JSON lacks. Values that need no conversion are not validated."""
-    if value is None or hint in (Any, int, str, float, bool):
+    if type(value) not in _JSON_TYPES or hint in UNCONVERTED:
         return value
     origin, parameters = typing.get_origin(hint) or hint, typing.get_args(hint)
     if origin in (typing.Union, types.UnionType):
         return _decode_union(value, parameters)
     if not isinstance(origin, type):  # a NewType, an alias from a type statement, or a special form
         return decode(value, getattr(origin, "__supertype__", getattr(origin, "__value__", Any)))
+    if origin in codecs:
+        return codecs[origin].decode(value)
+    if is_model(origin):
+        return typing.cast(Any, origin).model_validate_json(encode(value))
     if dataclasses.is_dataclass(origin):
-        hints, given = _field_types(origin), _expect(value, dict, origin)
+        hints, given = field_types(origin), _expect(value, dict, origin)
         names = [field.name for field in dataclasses.fields(origin) if field.init and field.name in given]
         return origin(**{name: decode(given[name], hints.get(name, Any)) for name in names})
     if issubclass(origin, enum.Enum):
@@ -98,13 +123,13 @@ def decode(value: Any, hint: Any) -> Any:
 
 def _decode_collection(value: Any, origin: Any, parameters: tuple[Any, ...]) -> Any:
     if typing.is_typeddict(origin):
-        hints = _field_types(origin)
+        hints = field_types(origin)
         return {name: decode(item, hints.get(name, Any)) for name, item in _expect(value, dict, origin).items()}
     if origin in (dict, abc.Mapping, abc.MutableMapping):
         key, item = parameters or (Any, Any)
         return {_decode_key(k, key): decode(v, item) for k, v in _expect(value, dict, origin).items()}
     if issubclass(origin, tuple) and hasattr(origin, "_fields"):
-        return origin(*map(decode, value, (_field_types(origin).get(name, Any) for name in origin._fields)))
+        return origin(*map(decode, value, (field_types(origin).get(name, Any) for name in origin._fields)))
     if origin is tuple and parameters and parameters[-1] is not Ellipsis:
         return tuple(decode(*pair) for pair in zip(_expect(value, list, origin), parameters, strict=True))
     if origin in (list, tuple, set, frozenset):
@@ -117,7 +142,7 @@ def _decode_collection(value: Any, origin: Any, parameters: tuple[Any, ...]) -> 
 
 def _decode_key(key: str, hint: Any) -> Any:
     is_number = isinstance(hint, type) and issubclass(hint, int | float)
-    return decode(json.loads(key) if is_number else key, hint)
+    return decode(json.loads(key) if is_number and type(key) is str else key, hint)
 
 
 def _decode_union(value: Any, members: tuple[Any, ...]) -> Any:
@@ -126,7 +151,7 @@ def _decode_union(value: Any, members: tuple[Any, ...]) -> Any:
     scalars = (int, str, float, bool, types.NoneType)
     candidates = [member for member in members if member not in scalars]
     if isinstance(value, dict):  # Prefer the dataclass that has all of the object's fields.
-        candidates.sort(key=lambda c: dataclasses.is_dataclass(c) and not value.keys() <= _field_types(c).keys())
+        candidates.sort(key=lambda c: dataclasses.is_dataclass(c) and not value.keys() <= field_types(c).keys())
     for member in candidates:
         with contextlib.suppress(TypeError, ValueError, ArithmeticError):
             return decode(value, member)

@@ -86,6 +86,10 @@ class Snooze(Exception):
         self.after = seconds(delay)
 
 
+class IncompatibleCall(Exception):
+    """A worker's version of a function cannot accept a call. The task is retried, regardless of `retry_on`."""
+
+
 class Stopped(BaseException):
     """The worker raises this inside a plain function that is cancelled or has timed out."""
 

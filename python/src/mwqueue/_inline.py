@@ -17,6 +17,7 @@ from ._codec import encode
 from ._errors import Error, KeyUsed, NotFound
 from ._http import Document, Transport
 from ._job import Job, handlers
+from ._submit_hooks import run_hooks
 
 _MAX_SNOOZES = 1000
 
@@ -48,8 +49,9 @@ class _InlineBackend:
 
     def submit_workflow(self, request: Document) -> Document:
         steps: dict[str, Document] = {}
+        labels = run_hooks(request).get("label", {})
         for name, step in json.loads(encode(request["tasks"])).items():  # Dependencies come first.
-            steps[name] = self._run(step, steps)
+            steps[name] = self._run({**step, "label": labels | step.get("label", {})}, steps)
             steps[name]["name"] = name
         failures = (step["outcome"] for step in steps.values() if step["outcome"]["state"] == "failed")
         return {**self._store(next(failures, {"state": "done"})), "tasks": steps}
@@ -77,10 +79,11 @@ class _InlineBackend:
         return ref
 
     def _run_once(self, request: Document) -> Document:
+        final = run_hooks(request)
         if "key" not in request:
-            return self._run(request, {})
+            return self._run(final, {})
         if request["key"] not in self._keys:
-            self._keys[request["key"]] = request, self._run(request, {})
+            self._keys[request["key"]] = request, self._run(final, {})
         first, ref = self._keys[request["key"]]
         if first != request:
             raise KeyUsed(f"the key {request['key']!r} belongs to {ref['id']}, which differs", "key_used", 409)

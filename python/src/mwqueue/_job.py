@@ -12,6 +12,7 @@ from datetime import datetime
 from typing import Any, TypeVar
 
 from ._codec import encode, wire_bytes
+from ._envelope import FAN_OUT, without_envelope, without_tags
 from ._http import Document
 from ._parent import Parent
 
@@ -26,7 +27,7 @@ class Job:
         self._dependencies: dict[str, Document] | None = None
         self.task_id: str = job["task"]
         self.handler: str = job["handler"]
-        self.payload: Any = job.get("payload")
+        self.payload: Any = without_envelope(job.get("payload"))
         self.queue: str = job.get("queue", "default")
         self.worker: str = job.get("worker", "")
         self.attempt: int = job["attempt"]
@@ -38,7 +39,7 @@ class Job:
         self.fence: int = job["fence"]
         """The fencing token, which grows with every attempt."""
         self.labels: dict[str, str] = job.get("labels", {})
-        self.env: dict[str, str] = job.get("env", {})
+        self.env: dict[str, str] = {name: value for name, value in job.get("env", {}).items() if name != FAN_OUT}
         self.secrets: dict[str, str] = job.get("secrets", {})
         self.scheduled_at = datetime.fromisoformat(job["scheduled_at"]) if "scheduled_at" in job else None
 
@@ -54,6 +55,10 @@ class Job:
 
         A result that is not JSON is returned as text.
         """
+        result = self._tagged_result_of(dependency)
+        return list(map(without_tags, result)) if "elements" in self._dependency(dependency) else without_tags(result)
+
+    def _tagged_result_of(self, dependency: str) -> Any:
         found = self._dependency(dependency)
         if "elements" in found:
             return [_parse_result(element["result"]) for element in found["elements"]]

@@ -7,9 +7,11 @@ import re
 import traceback
 from typing import Any
 
+from ._classes import Classes, declared_by
 from ._codec import decode, wire_bytes
 from ._errors import RemoteTraceback, ResultError, TaskCancelled, TaskError, TaskFailed, TaskTimedOut
 from ._http import Document
+from ._results import needs_restoring, restore_result
 
 _SEPARATOR = "--- the task raised an exception ---\n"
 _MAX_MESSAGE = 1000  # The server keeps only the end of stderr, and the frames must fit too.
@@ -49,9 +51,17 @@ def task_error(task_id: str, state: str, attempt: Document, message: str = "") -
     return error
 
 
-def decode_result(task_id: str, data: bytes, hint: Any) -> Any:
-    """Decode a handler's JSON result."""
+def decode_result(task_id: str, data: bytes, hint: Any, classes: Classes | None = None) -> Any:
+    """Decode a handler's JSON result.
+
+    `classes` are the classes that the function declares. Without them, `hint` is the type that a caller asks for.
+    """
     try:
-        return decode(json.loads(data), hint) if data else None
-    except (TypeError, ValueError, ArithmeticError) as error:
+        result = json.loads(data) if data else None
+        if not needs_restoring(result):
+            return decode(result, hint)
+        if classes is None:
+            return decode(restore_result(result, declared_by([hint])), hint)
+        return restore_result(result, classes)
+    except Exception as error:  # The application's codecs can raise anything.
         raise ResultError(f"cannot decode the result of {task_id}, {data[:80]!r}: {error}") from error

@@ -8,8 +8,9 @@ from collections.abc import Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass, field
 
-from ._errors import APIError, Unavailable
+from ._errors import APIError, KeyUsed, Unavailable
 from ._http import Document, Transport
+from ._key_conflicts import resubmit
 
 _MAX_TASKS = 1000
 _MAX_BYTES = 4 << 20
@@ -21,6 +22,7 @@ class Submission:
     """An encoded task request. Its future receives the task's reference."""
 
     body: bytes
+    hook_labels: frozenset[str] = frozenset()
     alone: bool = False
     future: Future[Document] = field(default_factory=Future)
 
@@ -97,7 +99,7 @@ class Submitter:
         if not batch:
             return
         try:
-            refs = self._transport.call("POST", "/tasks", b"[%b]" % b",".join(each.body for each in batch))["tasks"]
+            refs = self._store(batch)
         except APIError as error:
             if len(batch) == 1:
                 if error.code == "too_large":
@@ -110,3 +112,15 @@ class Submitter:
             return
         for each, ref in zip(batch, refs, strict=True):
             each.future.set_result(ref)
+
+    def _store(self, batch: list[Submission]) -> list[Document]:
+        def post(items: bytes) -> Document:
+            return self._transport.call("POST", "/tasks", b"[%b]" % items)
+
+        try:
+            response = post(b",".join(each.body for each in batch))
+        except KeyUsed as error:
+            if len(batch) > 1:
+                raise
+            response = resubmit(self._transport, post, batch[0].body, batch[0].hook_labels, error)
+        return list(response["tasks"])

@@ -6,15 +6,14 @@ import asyncio
 import copy
 import functools
 import inspect
-import os
-import sys
 from collections.abc import Callable, Coroutine, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Protocol, Self, TypeVar, Unpack, overload
 
 from ._array import ArrayHandle
+from ._classes import qualified_name
 from ._client import Client, default_client, json_decoder, task_ref
-from ._errors import Permanent
+from ._errors import IncompatibleCall
 from ._handle import Decoder, Handle
 from ._http import Document
 from ._job import Handler, Job, handlers
@@ -92,12 +91,12 @@ class Task(Generic[P, R]):
 
     @functools.cached_property
     def _decoder(self) -> Decoder[R]:
-        return json_decoder(self._signature.hints.get("return", Any))
+        return json_decoder(self._signature.hints.get("return", Any), self._signature.classes)
 
     def prepare(self, /, *args: P.args, **kwargs: P.kwargs) -> Call[R]:
         """Bind the arguments without submitting, for `submit_all` or a schedule."""
         fields = {name: value for name, value in self._fields.items() if name not in ("jobs", "max-fails")}
-        return Call({**fields, "run": self._signature.to_payload(args, kwargs)}, self._decoder)
+        return Call({**fields, "run": self._signature.to_payload(args, kwargs, keyed="key" in fields)}, self._decoder)
 
     def submit(self, /, *args: P.args, **kwargs: P.kwargs) -> Handle[R]:
         """Submit a call. When this method returns, the task is stored durably."""
@@ -127,11 +126,8 @@ class Task(Generic[P, R]):
         return Handle(self._target._backend, task_ref(task_id), self._decoder)
 
     def _run(self, job: Job) -> Any:
-        try:
-            bound = self._signature.from_payload(job)
-        except (TypeError, ValueError, ArithmeticError) as error:
-            raise Permanent(f"invalid arguments for {self.handler}: {error}") from None
-        return self.function(*bound.args, **bound.kwargs)
+        args, kwargs = self._signature.from_payload(job)
+        return self.function(*args, **kwargs)
 
 
 class AsyncTask(Task[P, R]):
@@ -178,25 +174,17 @@ def task(
             raise TypeError(f"cannot make a task of {function!r}; pass options by keyword, as in @task(handler=...)")
         if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
             raise TypeError(f"{function.__qualname__} is a generator; a task must return its result")
-        origin = f"{_module_name(function)}.{function.__qualname__}"
+        origin = qualified_name(function)
         is_async = inspect.iscoroutinefunction(function)
         result: Task[Any, Any] = (AsyncTask if is_async else Task)(function, handler or origin, options)
         if (other := handlers.get(result.handler)) and other.origin != origin:
             raise ValueError(f"the handler name {result.handler!r} is already used by {other.origin}")
-        handlers[result.handler] = Handler(result._run, is_async, origin, tuple(retried))
+        handlers[result.handler] = Handler(
+            result._run, is_async, origin, (*retried, IncompatibleCall), result._signature.encode_result
+        )
         return result
 
     return decorate if function is None else decorate(function)
-
-
-def _module_name(function: Callable[..., Any]) -> str:
-    """Return the name under which a worker imports the function's module, even if it runs as a script."""
-    if function.__module__ not in ("__main__", "__mp_main__"):
-        return function.__module__
-    main = sys.modules[function.__module__]
-    if main.__spec__:
-        return main.__spec__.name
-    return os.path.splitext(os.path.basename(getattr(main, "__file__", "__main__")))[0]
 
 
 def submit_all(calls: Iterable[Call[R]], client: Client | None = None) -> list[Handle[R]]:

@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
-import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from types import GenericAlias
 from typing import Any, Generic, ParamSpec, TypeVar, Unpack, cast, overload
 
 from ._aio import in_thread
 from ._array import ArrayHandle
 from ._backend import Backend
+from ._classes import undeclared_in
 from ._client import Client, Command, command_request, default_client, text_decoder
-from ._codec import RESULT_OF, ResultOf, to_json
+from ._codec import ResultOf, unsupported
+from ._envelope import ENVELOPE, FAN_OUT, RESULT_OF
 from ._handle import Decoder, Handle
 from ._http import Document
 from ._options import CommandOptions, WorkflowOptions, to_fields
-from ._signature import HAS_RESULTS
+from ._results import EXACT, ITEMS, PLAIN
+from ._signature import Signature
 from ._task import Task
 
 P = ParamSpec("P")
@@ -49,13 +52,17 @@ class Workflow:
 
     def __init__(self, name: str = "", **options: Unpack[WorkflowOptions]) -> None:
         self._tasks: dict[str, Document] = {}
+        self._returns: dict[str, Any] = {}  # the type of each function step's output
+        self._formats: dict[str, set[str]] = {}  # the result formats that the steps' readers need
         self._request = {**to_fields(options, WorkflowOptions), "name": name, "tasks": self._tasks}
 
     def add(self, task: Task[P, R], /, *args: P.args, **kwargs: P.kwargs) -> Step[R]:
         """Add a call of a function. The arguments can contain the `output` of earlier steps."""
-        request = task.prepare(*args, **kwargs)._request
-        request["run"], sources = self._encode(request["run"])
-        return Step(self._add(task.handler, request, sources), self, task._decoder)
+        request = {name: value for name, value in task._fields.items() if name not in ("jobs", "max-fails")}
+        request["run"], sources = self._encode(task._signature, args, kwargs)
+        name = self._add(task.handler, request, sources)
+        self._returns[name] = task._signature.hints.get("return", Any)
+        return Step(name, self, task._decoder)
 
     def map(self, task: Task[..., R], values: Iterable[Any], /, **kwargs: Any) -> ArrayStep[R]:
         """Add a job array. If `values` is a step's `output`, the array fans out over that step's result."""
@@ -63,16 +70,25 @@ class Workflow:
         if isinstance(source := cast(object, values), ResultOf):
             if kwargs:
                 raise TypeError("a fan-out takes no further arguments; include them in the items")
-            request["each-from"] = sorted(self._encode({"values": source})[1])
+            if source.workflow is not self:
+                raise unsupported(source)
+            self._connect(source.step, task._signature, GenericAlias(list, task._signature.first_hint), {ITEMS})
+            request |= {"each-from": [source.step], "env": {**request.get("env", {}), FAN_OUT: ""}}
         else:
-            encoded = [self._encode(task._signature.to_payload((value,), kwargs)) for value in values]
+            encoded = [self._encode(task._signature, (value,), kwargs) for value in values]
             request["values"] = [payload for payload, _ in encoded]
             sources = sources.union(*(names for _, names in encoded))
-        return ArrayStep(self._add(task.handler, request, sources), self, task._decoder)
+        name = self._add(task.handler, request, sources)
+        self._returns[name] = GenericAlias(list, task._signature.hints.get("return", Any))
+        return ArrayStep(name, self, task._decoder)
 
     def command(self, command: Command, **options: Unpack[CommandOptions]) -> Step[str]:
         """Add a shell command line, or a program with its arguments."""
-        return Step(self._add("command", command_request(command, options), set()), self, text_decoder)
+        request = command_request(command, options)
+        for step in *request.get("after", ()), *request.get("after-any", ()):
+            if step in self._returns and step not in self._formats:
+                self._set_format(step, {PLAIN})  # The command can read the step's result.
+        return Step(self._add("command", request, set()), self, text_decoder)
 
     def submit(self, client: Client | None = None) -> WorkflowHandle:
         """Submit either all steps or none."""
@@ -95,22 +111,49 @@ class Workflow:
         self._tasks[name] = request
         return name
 
-    def _encode(self, payload: Document) -> tuple[Document, set[str]]:
-        """Return a payload as plain data, and the names of the steps whose results it needs."""
-        sources = set()
+    def _encode(
+        self, signature: Signature, args: Sequence[Any], kwargs: Mapping[str, Any]
+    ) -> tuple[Document, set[str]]:
+        """Return a call's payload, and the names of the steps whose results it needs."""
+        uses: set[tuple[str, str]] = set()
 
-        def convert(value: object) -> object:
+        def placeholder(name: str, value: object) -> Document | None:
             if isinstance(value, Step):
                 raise TypeError(f"pass the output of step {value.id!r} (step.output) instead of the step")
             if not isinstance(value, ResultOf) or value.workflow is not self:
-                return to_json(value)
-            sources.add(value.step)
+                return None
+            uses.add((name, value.step))
             source = self._tasks[value.step]
             is_array = "values" in source or "each-from" in source
             return {RESULT_OF: [value.step, "array" if is_array else "json" if "handler" in source else "text"]}
 
-        plain = json.loads(json.dumps(payload, default=convert, allow_nan=False))
-        return ({**plain, HAS_RESULTS: True} if sources else plain), sources
+        payload = signature.to_payload(args, kwargs, placeholder)
+        for name, step in uses:
+            payload[ENVELOPE]["outputs"] = True
+            is_whole_argument = payload[ENVELOPE]["types"][name] == "result"
+            self._connect(step, signature, signature.field_hint(name) if is_whole_argument else Any, set())
+        return payload, {step for _, step in uses}
+
+    def _connect(self, step: str, reader: Signature, hint: Any, words: set[str]) -> None:
+        """Make a step encode its result so that a reader with the given annotation receives the same value."""
+        if step not in self._returns:
+            return
+        if self._returns[step] != hint:
+            if not (missing := undeclared_in(self._returns[step], reader.classes)):
+                words = words | {EXACT}
+            elif ITEMS not in words or not reader.unpacks({}):
+                remedy = "annotate the parameter that receives it, or call mwqueue.register_type"
+                raise TypeError(f"the output of step {step!r} contains the class {missing[0]}; {remedy}")
+        self._set_format(step, (self._formats.get(step, set()) | words) - {PLAIN})
+
+    def _set_format(self, step: str, words: set[str]) -> None:
+        if self._formats.get(step) == words:
+            return
+        self._formats[step], request = words, self._tasks[step]
+        if "each-from" in request:
+            request["env"][FAN_OUT] = " ".join(sorted(words))
+        for payload in [request["run"]] if "run" in request else request.get("values", ()):
+            payload[ENVELOPE]["result"] = sorted(words)
 
 
 class WorkflowHandle(Handle[None]):

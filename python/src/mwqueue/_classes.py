@@ -1,0 +1,212 @@
+"""The application's classes: which of them decoding may construct, and how they are taken apart and rebuilt."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import enum
+import functools
+import os
+import sys
+import types
+import typing
+from collections.abc import Callable, Iterable
+from datetime import date, time
+from decimal import Decimal
+from pathlib import PurePath
+from typing import Any, NamedTuple, TypeVar
+from uuid import UUID
+
+T = TypeVar("T")
+Classes = dict[str, type]
+"""Classes by their qualified names."""
+
+
+class Codec(NamedTuple):
+    """The functions that convert an instance to a supported value, and back."""
+
+    encode: Callable[[Any], Any]
+    decode: Callable[[Any], Any]
+
+
+registered: Classes = {}
+codecs: dict[type, Codec] = {}
+
+
+def register_type(
+    cls: type[T], /, *, encode: Callable[[T], Any] | None = None, decode: Callable[[Any], T] | None = None
+) -> type[T]:
+    """Allow a class in the arguments and results of every task. This function also works as a class decorator.
+
+    Dataclasses, enums, named tuples and pydantic models need no functions. For another class, `encode`
+    converts an instance to a supported value, and `decode` converts that value back. Clients and
+    workers must both register the class.
+    """
+    if not isinstance(cls, type) or (encode is None) != (decode is None):
+        raise TypeError("register_type needs a class, and either both encode and decode or neither")
+    if encode and decode:
+        codecs[cls] = Codec(encode, decode)
+    registered.update(declared_by([cls]))
+    return cls
+
+
+def qualified_name(owner: Any) -> str:
+    """Return the name under which a worker imports a function or class, even if its module runs as a script."""
+    module = owner.__module__
+    if module in ("__main__", "__mp_main__"):
+        main = sys.modules[module]
+        script = os.path.basename(getattr(main, "__file__", "__main__"))
+        module = main.__spec__.name if main.__spec__ else os.path.splitext(script)[0]
+    return f"{module}.{owner.__qualname__}"
+
+
+def annotations_of(owner: Any) -> dict[str, Any]:
+    """Resolve the annotations of a function or class. Names that are not importable are omitted."""
+    with contextlib.suppress(NameError, TypeError, AttributeError, SyntaxError):
+        return typing.get_type_hints(owner)
+    if sys.version_info >= (3, 14):
+        import annotationlib
+
+        annotations = annotationlib.get_annotations(owner, format=annotationlib.Format.FORWARDREF)
+    else:
+        annotations = getattr(owner, "__annotations__", {})
+    hints: dict[str, Any] = {}
+    namespace = getattr(sys.modules.get(owner.__module__), "__dict__", {})
+    for name, annotation in annotations.items():
+        with contextlib.suppress(NameError, TypeError, AttributeError, SyntaxError):
+            hints |= typing.get_type_hints(types.SimpleNamespace(__annotations__={name: annotation}), namespace)
+    return hints
+
+
+field_types: Callable[[Any], dict[str, Any]] = functools.cache(annotations_of)
+
+
+def is_model(cls: type) -> bool:
+    """Report whether a class is a model of pydantic 2."""
+    return hasattr(cls, "__pydantic_validator__") and hasattr(cls, "model_construct")
+
+
+def is_numpy_scalar(value: object) -> bool:
+    """Report whether a value is a numpy scalar, without importing numpy."""
+    return type(value).__module__ == "numpy" and isinstance(value, sys.modules["numpy"].generic)
+
+
+def _is_named_tuple(cls: type) -> bool:
+    return issubclass(cls, tuple) and hasattr(cls, "_fields")
+
+
+def declared_by(hints: Iterable[Any]) -> Classes:
+    """Return the classes that annotations mention, directly or in the fields of other classes."""
+    seen: dict[int, Any] = {}
+    pending = list(hints)
+    while pending:
+        if id(hint := pending.pop()) not in seen:
+            seen[id(hint)] = hint
+            with contextlib.suppress(NameError):  # An alias can mention a name that only type checkers import.
+                pending += _mentioned_by(hint)
+    return {qualified_name(hint): hint for hint in seen.values() if isinstance(hint, type)}
+
+
+def undeclared_in(hint: Any, classes: Classes) -> list[str]:
+    """Return the names of the application's classes in an annotation that are not in `classes` or registered."""
+    return [
+        name
+        for name, cls in declared_by([hint]).items()
+        if name not in classes and name not in registered
+        if dataclasses.is_dataclass(cls) or is_model(cls) or _is_named_tuple(cls) or issubclass(cls, enum.Enum)
+    ]
+
+
+def _mentioned_by(hint: Any) -> Iterable[Any]:
+    if origin := typing.get_origin(hint):
+        return origin, *typing.get_args(hint)
+    if isinstance(hint, enum.Enum):  # in a Literal
+        return [type(hint)]
+    if isinstance(hint, TypeVar):
+        return hint.__bound__, *hint.__constraints__
+    if not isinstance(hint, type):
+        return getattr(hint, "__supertype__", None), getattr(hint, "__value__", None)
+    if is_model(hint):
+        return [field.annotation for field in typing.cast(Any, hint).model_fields.values()]
+    if dataclasses.is_dataclass(hint) or typing.is_typeddict(hint) or _is_named_tuple(hint):
+        bases = getattr(hint, "__orig_bases__", ())
+        return *field_types(hint).values(), *(argument for base in bases for argument in typing.get_args(base))
+    return ()
+
+
+def codec_for(cls: Any) -> Codec | None:
+    """Return the codec of a class that is neither a dataclass nor a model, or that has a registered codec."""
+    if cls in codecs:
+        return codecs[cls]
+    if issubclass(cls, enum.Enum):
+        return Codec(lambda member: member.value, cls)
+    if dataclasses.is_dataclass(cls):
+        return None
+    if _is_named_tuple(cls):
+        return Codec(list, lambda items: cls(*items))
+    if issubclass(cls, date | time):
+        return Codec(cls.isoformat, cls.fromisoformat)
+    is_address = cls.__module__ in ("ipaddress", "pydantic.networks")
+    if is_address or issubclass(cls, UUID | Decimal | PurePath):
+        return Codec(str, cls)
+    for base, convert in (str, str.__str__), (int, int.__int__), (float, float.__float__):
+        if issubclass(cls, base):
+            return Codec(convert, cls)
+    return None
+
+
+def state_of(value: Any) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Return the fields of a dataclass or model, and the rest of its state, which plain JSON omits."""
+    cls = type(value)
+    if is_model(cls):
+        fields = {name: item for name, item in vars(value).items() if name in cls.model_fields}
+        rest = {"unset": sorted(fields.keys() - value.model_fields_set), "private": value.__pydantic_private__}
+        return fields | (value.model_extra or {}), {name: item for name, item in rest.items() if item}
+    fields = {field.name: getattr(value, field.name) for field in dataclasses.fields(value) if field.init}
+    names = [field.name for field in dataclasses.fields(value) if hasattr(value, field.name)]
+    for name in getattr(value, "__dict__", ()):
+        if name != "__orig_class__" and not isinstance(getattr(cls, name, None), functools.cached_property):
+            names.append(name)
+    return fields, {name: getattr(value, name) for name in names if name not in fields}
+
+
+def from_state(cls: Any, fields: dict[str, Any], rest: dict[str, Any]) -> Any:
+    """Invert `state_of`. Validators and `__post_init__` do not run again, because they could change the values."""
+    if is_model(cls):
+        return _model_from_state(cls, fields, rest)
+    known, fields = {field.name: field for field in dataclasses.fields(cls)}, fields.copy()
+    for name, field in known.items():  # The class can have more fields than the sender's version.
+        if name in fields or name in rest:
+            continue
+        if field.default is not dataclasses.MISSING:
+            fields[name] = field.default
+        elif field.default_factory is not dataclasses.MISSING:
+            fields[name] = field.default_factory()
+    _check_fields(cls, fields, known, [name for name, field in known.items() if field.init])
+    value = object.__new__(cls)
+    for name, item in (fields | rest).items():
+        object.__setattr__(value, name, item)
+    return value
+
+
+def _model_from_state(cls: Any, fields: dict[str, Any], rest: dict[str, Any]) -> Any:
+    known, allows_extra = cls.model_fields, cls.model_config.get("extra") == "allow"
+    _check_fields(cls, fields, fields if allows_extra else known, [name for name in known if known[name].is_required()])
+    values = {n: fields[n] if n in fields else known[n].get_default(call_default_factory=True) for n in known}
+    model = cls.__new__(cls)
+    model.__setstate__(
+        {
+            "__dict__": values,
+            "__pydantic_fields_set__": fields.keys() - rest.get("unset", ()),
+            "__pydantic_extra__": {n: item for n, item in fields.items() if n not in known} if allows_extra else None,
+            "__pydantic_private__": rest.get("private", {} if cls.__private_attributes__ else None),
+        }
+    )
+    return model
+
+
+def _check_fields(cls: type, fields: dict[str, Any], known: Iterable[str], required: Iterable[str]) -> None:
+    if unknown := fields.keys() - known:
+        raise TypeError(f"{cls.__qualname__} has no field {min(unknown)!r}")
+    if missing := set(required) - fields.keys():
+        raise TypeError(f"{cls.__qualname__} needs the field {min(missing)!r}")

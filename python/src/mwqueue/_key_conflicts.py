@@ -1,0 +1,52 @@
+"""Repeated submits that differ from the first submit only in what this package has added."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections.abc import Callable, Set
+from urllib.parse import quote
+
+from ._codec import encode
+from ._envelope import FAN_OUT, without_envelope
+from ._errors import KeyUsed, NotFound
+from ._http import Document, Transport
+
+
+def resubmit(
+    http: Transport, send: Callable[[bytes], Document], body: bytes, hook_labels: Set[str], error: KeyUsed
+) -> Document:
+    """Send the equivalent forms of a rejected request, and raise `error` if none matches the key's task.
+
+    The first submit can have other labels from hooks, such as a trace ID, or come from mwqueue 1.1.
+    """
+    request = json.loads(body)
+    rejected = {encode(request)}
+    if "key" not in request:
+        raise error
+    if hook_labels:
+        with contextlib.suppress(NotFound):
+            request["label"] = _first_labels(http, request, hook_labels)
+    for candidate in encode(request), encode(_without_envelopes(request)):
+        if candidate not in rejected:
+            with contextlib.suppress(KeyUsed):
+                return send(candidate.encode())
+            rejected.add(candidate)
+    raise error
+
+
+def _first_labels(http: Transport, request: Document, hook_labels: Set[str]) -> dict[str, str]:
+    ref = http.call("GET", "/keys?key=" + quote(request["key"], safe=""))
+    first = http.call("GET", f"/tasks/{ref['id']}")["spec"].get("labels", {})
+    own = {name: value for name, value in request["label"].items() if name not in hook_labels}
+    return own | {name: value for name, value in first.items() if name in hook_labels}
+
+
+def _without_envelopes(request: Document) -> Document:
+    if "tasks" in request:
+        return {**request, "tasks": {name: _without_envelopes(step) for name, step in request["tasks"].items()}}
+    if "values" in request:
+        return {**request, "values": [without_envelope(value) for value in request["values"]]}
+    if "each-from" in request:
+        return {**request, "env": {name: value for name, value in request.get("env", {}).items() if name != FAN_OUT}}
+    return {**request, "run": without_envelope(request.get("run"))}
