@@ -1,7 +1,6 @@
 package values
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -10,7 +9,6 @@ import (
 	"github.com/mwqueue/mw/internal/lazyregexp"
 	"github.com/mwqueue/mw/internal/shellsyntax"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/task/array"
 )
 
 // FitArgv validates the placeholders in a command against the given columns, and rewrites them in
@@ -43,9 +41,6 @@ func FitArgv(words []string, columns []string) ([]string, error) {
 	return fitted, nil
 }
 
-// trailingComment matches a shell comment at the end of a line.
-var trailingComment = lazyregexp.New(`(^|[\s;&|()])#[^\n'"]*$`)
-
 // FitShell is like [FitArgv], but for a shell command line.
 func FitShell(line string, columns []string) (string, error) {
 	line = strings.TrimRight(line, " \t\r\n")
@@ -54,50 +49,62 @@ func FitShell(line string, columns []string) (string, error) {
 	}
 	f := newRewriter(columns)
 	f.shell = true
+	var pieces []string // the text around the placeholders
+	var found []placeholder
+	done := 0
 	fitted, err := f.rewrite(line, func(before string, r placeholder) error {
-		switch {
+		switch backslashes := len(before) - len(strings.TrimRight(before, `\`)); {
 		case strings.HasSuffix(before, "$"):
 			return fmt.Errorf("$%s is ambiguous: it is a shell variable, and %[1]s is also a placeholder; write one of them differently", r.text)
-		case strings.HasSuffix(before, `\`):
+		case backslashes%2 == 1:
 			return fmt.Errorf(`\%s does not escape the placeholder: for literal braces, write { } with a space, or '{''}'`, r.text)
-		case inArithmetic(before) && r.column != elementNumber && r.column != slotNumber:
-			return fmt.Errorf("%s is inside $(( … )), where the shell could execute the value: if all values are numbers, begin the line with v=%[1]s; and write v here", r.text)
+		case r.column != slotNumber: // The worker inserts the slot's number as text.
+			pieces, found, done = append(pieces, before[done:]), append(found, r), len(before)+len(r.text)
 		}
 		return nil
 	})
+	switch {
+	case err != nil:
+	case !f.replaced:
+		fitted, err = fitted+" {}", checkAppending(line)
+	case len(found) > 0:
+		err = checkPlaces(append(pieces, line[done:]), found, len(columns) > 0)
+	}
 	if err != nil {
 		return "", err
-	}
-	if !f.replaced {
-		if strings.IndexByte(`;&|(\`, line[len(line)-1]) >= 0 || trailingComment().MatchString(line) || inArithmetic(line) {
-			return "", fmt.Errorf("the value cannot be appended to %.60q: write {} where it belongs", line)
-		}
-		fitted += " {}"
-	}
-	if construct := evaluatingConstruct(fitted, columns); construct != "" {
-		return "", fmt.Errorf("a placeholder is inside %s, where bash could execute the value: compare numbers with [ … ], or, if all values are numbers, begin the line with v={}; and write v here", construct)
 	}
 	return fitted, nil
 }
 
-// evaluatingConstruct returns a construct of a fitted line in which bash would evaluate a value as
-// an expression, or "". Element numbers are safe everywhere.
-func evaluatingConstruct(line string, columns []string) string {
-	if len(columns) == 0 {
-		return ""
+// checkAppending returns an error unless a value at the end of the line is an operand of its last command.
+func checkAppending(line string) error {
+	t, err := shellsyntax.ParseTemplate([]string{line + " ", ""})
+	if err != nil {
+		if _, err := shellsyntax.ParseTemplate([]string{line}); err != nil {
+			return err
+		}
 	}
-	row := make(map[string]string)
-	for _, key := range columnKeys(columns) {
-		row[key] = ""
+	endsInOperator := strings.IndexByte(`;&|(\`, line[len(line)-1]) >= 0
+	if err != nil || endsInOperator || t.Places[0].InComment || t.Places[0].Arithmetic != "" {
+		return fmt.Errorf("the value cannot be appended to %.60q: write {} where it belongs", line)
 	}
-	value, _ := json.Marshal(row) // a map of strings is always valid
-	one, _ := array.Fill(task.Spec{Shell: strings.NewReplacer("{#}", "1", task.SlotPlaceholder, "1").Replace(line), Array: &task.Array{Count: 1}}, 0, value)
-	return shellsyntax.Evaluates(one.Shell, "MW_ARG_")
+	return nil
 }
 
-// inArithmetic reports whether a shell command line ends inside $(( … )).
-func inArithmetic(line string) bool {
-	return strings.LastIndex(line, "$((") > strings.LastIndex(line, "))")
+// checkPlaces returns an error if a placeholder is where its value would not stay text. Element numbers
+// are safe in arithmetic.
+func checkPlaces(pieces []string, found []placeholder, hasValues bool) error {
+	t, err := shellsyntax.ParseTemplate(pieces)
+	if err != nil {
+		return err
+	}
+	for i, r := range found {
+		if construct := t.Places[i].Arithmetic; construct != "" && hasValues && r.column != elementNumber {
+			return fmt.Errorf("%s is inside %s, where bash could execute the value: compare numbers with [ … ], or, "+
+				"if all values are numbers, begin the line with v=%[1]s; and write v here", r.text, construct)
+		}
+	}
+	return nil
 }
 
 // A rewriter validates and canonicalizes the placeholders of one command.

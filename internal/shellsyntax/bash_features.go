@@ -1,5 +1,5 @@
-// Package shellsyntax analyzes shell command lines: whether a line needs bash, and which variables
-// it reads. It is pure, and never runs the line.
+// Package shellsyntax analyzes shell command lines: whether a line needs bash, which variables it
+// reads, and how to quote its placeholders. It is pure, and never runs the line.
 //
 // On Debian and Ubuntu, /bin/sh is dash. Dash accepts much of bash's syntax but gives it another
 // meaning: "job &> log" starts the job in the background and exits 0.
@@ -93,7 +93,7 @@ func parse(line string, lang syntax.LangVariant) (file *syntax.File, err error) 
 }
 
 // parsers pools the parsers, because each has a read buffer that is much larger than most lines.
-var parsers = sync.Pool{New: func() any { return syntax.NewParser() }}
+var parsers = sync.Pool{New: func() any { return syntax.NewParser(syntax.KeepComments(true)) }}
 
 // A finder searches a parsed line for features that dash lacks.
 type finder struct {

@@ -66,19 +66,6 @@ func TestInputs(t *testing.T) {
 	}
 }
 
-func TestEvaluates(t *testing.T) {
-	for _, line := range []string{`[[ "${V1}" -gt 1 ]]`, `(( $V1 ))`, `let x=$V1`, `echo ${a[$V1]}`, `a[$V1]=1`, `echo ${a:$V1}`, `echo $[$V1]`, `declare -i x=$V1`, `[[ -v $V1 ]]`} {
-		if Evaluates(line, "V") == "" {
-			t.Errorf("%s was accepted", line)
-		}
-	}
-	for _, line := range []string{`[[ -f $V1 && $V1 == a ]]`, `[ $V1 -gt 1 ]`, `[[ $(wc -l < $V1) -gt 1 ]]`, `a=($V1); echo ${a[0]} ${a:1}`, `declare x=$V1`} {
-		if construct := Evaluates(line, "V"); construct != "" {
-			t.Errorf("%s was rejected for %s", line, construct)
-		}
-	}
-}
-
 func TestPlainCommandsMatchTheParser(t *testing.T) {
 	for _, first := range slices.Concat(clauseWords, bashBuiltins, []string{"", "in", "echo", "read", "test", "./job", "a=1", "%1", ":", "-"}) {
 		for _, rest := range []string{"", " 1", " -e x", " a == b", " -a x=1,2", " do done"} {
@@ -104,6 +91,5 @@ func FuzzAnalysis(f *testing.F) {
 			t.Errorf("%q: got %q, but the parser finds %q", line, got, want)
 		}
 		Inputs(line)
-		Evaluates(line, "V")
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/mwqueue/mw/internal/shellsyntax"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -31,8 +32,8 @@ import (
 // are left unchanged.
 //
 // Shell commands receive values through environment variables, so the shell does not interpret
-// them. The exception is $(( … )), where some shells evaluate a variable's content; values.FitShell
-// rejects such commands.
+// them. Fill returns an error where that is not enough, as for a value in $(( … )) that is not an
+// integer, and for a command line with placeholders that does not parse.
 //
 // A command receives the element's number in MW_INDEX. A handler without a payload receives the
 // value as its payload.
@@ -58,7 +59,9 @@ func Fill(s task.Spec, position int, value json.RawMessage) (task.Spec, error) {
 	if len(s.Argv) > 0 {
 		s.Argv = f.expandArgv(s.Argv)
 	}
-	s.Shell = f.expandShell(s.Shell)
+	if s.Shell, err = f.expandShell(s.Shell); err != nil {
+		return s, fmt.Errorf("array: element %s: %w", number, err)
+	}
 	env := maps.Clone(s.Env)
 	if env == nil {
 		env = make(map[string]string)
@@ -214,60 +217,42 @@ func (f *expander) expandArgv(words []string) []string {
 
 // expandShell replaces the placeholders in a shell command with references to environment
 // variables, quoted to suit their context.
-func (f *expander) expandShell(command string) string {
-	var b strings.Builder
-	var quotes quoteStack
-	before, texts, rest, ok := f.next(command)
-	for ; ok; before, texts, rest, ok = f.next(rest) {
-		b.WriteString(before)
-		quotes.advance(before)
-		variables := make([]string, len(texts))
-		for i, text := range texts {
-			name := "MW_ARG_" + strconv.Itoa(len(f.env))
-			f.env[name] = text
-			variables[i] = "${" + name + "}"
-		}
-		switch quotes.top() {
-		case '"':
-			b.WriteString(strings.Join(variables, " "))
-		case '\'':
-			b.WriteString(`'"` + strings.Join(variables, " ") + `"'`)
-		default:
-			b.WriteString(`"` + strings.Join(variables, `" "`) + `"`)
-		}
+func (f *expander) expandShell(command string) (string, error) {
+	pieces, values := f.splitShell(command)
+	if len(values) == 0 {
+		return command, nil
 	}
-	b.WriteString(before)
-	return b.String()
-}
-
-// A quoteStack tracks the open quotes and parentheses at a position in a shell command, innermost
-// last. The tracking is approximate, for example in here-documents. A tracking error can make the
-// shell split a value into several words, but never makes it execute the value.
-type quoteStack []byte
-
-func (q quoteStack) top() byte {
-	if len(q) == 0 {
-		return 0
+	template, err := shellsyntax.ParseTemplate(pieces)
+	if err != nil {
+		return command, err
 	}
-	return q[len(q)-1]
-}
-
-// advance updates the stack for the next piece of the command.
-func (q *quoteStack) advance(text string) {
-	for i := 0; i < len(text); i++ {
-		in, c := q.top(), text[i]
-		switch {
-		case in == '\'':
-			if c == '\'' {
-				*q = (*q)[:len(*q)-1]
+	names := make([][]string, len(values))
+	for i, texts := range values {
+		for _, text := range texts {
+			if err := template.Places[i].Check(text); err != nil {
+				return command, err
 			}
-		case c == '\\':
-			i++
-		case c == '"' && in == '"', c == ')' && in == '(':
-			*q = (*q)[:len(*q)-1]
-		case c == '"', c == '\'' && in != '"', c == '(' && (in != '"' || i > 0 && text[i-1] == '$'):
-			*q = append(*q, c)
+			name := "MW_ARG_" + strconv.Itoa(len(f.env))
+			f.env[name], names[i] = text, append(names[i], name)
 		}
+	}
+	return template.Expand(names), nil
+}
+
+// splitShell returns the text around the placeholders of a shell command, and their expansions. ${name}
+// is a shell variable, even if the value has a field of that name.
+func (f *expander) splitShell(command string) (pieces []string, values [][]string) {
+	done := 0
+	for from := 0; ; {
+		before, texts, rest, ok := f.next(command[from:])
+		if !ok {
+			return append(pieces, command[done:]), values
+		}
+		start, end := from+len(before), len(command)-len(rest)
+		if !strings.HasSuffix(before, "$") || command[start:end] == "{}" {
+			pieces, values, done = append(pieces, command[done:start]), append(values, texts), end
+		}
+		from = end
 	}
 }
 

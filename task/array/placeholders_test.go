@@ -82,6 +82,7 @@ func TestHandlersGetTheValueAsPayload(t *testing.T) {
 
 func FuzzFill(f *testing.F) {
 	f.Add(`x {} "{1/.}" '{a}'`, `{"a":"b c"}`)
+	f.Add("cat <<-'E' <<F # {}\n\t{} $\n\tE\n`a {}` ${a#{}}\nF\n!(b $'{}')", `"a"`)
 	f.Fuzz(func(t *testing.T, command, value string) {
 		spec := task.Spec{Argv: []string{command}, Shell: command, Array: &task.Array{Count: 1}}
 		_, _ = Fill(spec, 0, json.RawMessage(value))
@@ -102,6 +103,45 @@ func TestUnfill(t *testing.T) {
 	for _, tt := range tests {
 		if got := Unfill(tt.text, task.Array{Count: 5, First: 10}, 2, json.RawMessage(tt.value)); got != tt.want {
 			t.Errorf("%s of %s: %q, want %q", tt.text, tt.value, got, tt.want)
+		}
+	}
+}
+
+func TestFillRejectsValuesThatTheShellWouldEvaluate(t *testing.T) {
+	fill := func(line, value string) error {
+		_, err := Fill(task.Spec{Shell: line, Array: &task.Array{Count: 1}}, 0, json.RawMessage(value))
+		return err
+	}
+	const code = `"a[$(echo ran)]"`
+	for _, line := range []string{
+		`[[ "{}" -gt 1 ]]`, `(( {} ))`, `let x={}`, `echo ${a[{}]}`, `a[{}]=1`, `echo ${a:{}}`, `echo $[{}]`, `declare -i x={}`, `[[ -v {} ]]`,
+		`echo >&{}`, `printf -v {} x`, `read -r {}`, `unset {}`, `[ -v {} ]`, `declare -a x={}`, "cat <<E\n$(({}))\nE", "cat <<E\n${a#{}}\nE",
+	} {
+		if fill(line, code) == nil || fill(line, "7") != nil {
+			t.Errorf("%s: %v for code, %v for a number", line, fill(line, code), fill(line, "7"))
+		}
+	}
+	for _, line := range []string{`[[ -f {} && {} == a ]]`, `[ {} -gt 1 ]`, `[[ $(wc -l < {}) -gt 1 ]]`, `a=({})`, `declare x={}`, `read x < {}`} {
+		if err := fill(line, code); err != nil {
+			t.Errorf("%s: %v", line, err)
+		}
+	}
+}
+
+func TestFillQuotesFieldsAndNumbers(t *testing.T) {
+	for line, want := range map[string]string{
+		`printf '<%s>' {}`:         "<1><echo>",
+		`v={}; printf '<%s>' "$v"`: "<1 echo>",
+		`a=x; printf %s ${a} {a}`:  "x1",
+		`printf %s $(({#} + {a}))`: "2",
+	} {
+		spec, err := Fill(task.Spec{Shell: line, Array: &task.Array{Count: 1}}, 0, json.RawMessage(`{"a":1,"b":"echo"}`))
+		cmd := exec.Command("sh", "-c", spec.Shell)
+		for name, value := range spec.Env {
+			cmd.Env = append(cmd.Env, name+"="+value)
+		}
+		if got, _ := cmd.CombinedOutput(); string(got) != want || err != nil {
+			t.Errorf("%q printed %q, %v, want %q", line, got, err, want)
 		}
 	}
 }
