@@ -338,7 +338,8 @@ func (w writer) assignOp(m board.Move) coordinator.Op {
 		a.Attempt++
 	}
 	if m.Unit.IsRange() {
-		return createOp(unitPath(m.To, m.Unit), array.Assignment{Assignment: a, Owed: array.Owed{Letters: m.Letters, Failed: m.Failed}}.Encode())
+		owed := array.Owed{Letters: m.Letters, Failed: m.Failed, Uncharged: m.Uncharged}
+		return createOp(unitPath(m.To, m.Unit), array.Assignment{Assignment: a, Owed: owed}.Encode())
 	}
 	return createOp(unitPath(m.To, m.Unit), a.Encode())
 }

@@ -88,7 +88,7 @@ func environ(base []string, a *attempt, dir string, deadline time.Time) []string
 		env = append(env, "MW_INDEX="+strconv.Itoa(a.index()), "MW_SLOT="+strconv.Itoa(a.unit.slot))
 	}
 	return dedupEnv(append(env,
-		"MW_ATTEMPT="+strconv.Itoa(a.number), "MW_FENCE="+strconv.FormatInt(a.fence, 10), "MW_QUEUE="+a.spec.QueueName(),
+		"MW_ATTEMPT="+strconv.Itoa(a.ordinal()), "MW_FENCE="+strconv.FormatInt(a.fence, 10), "MW_QUEUE="+a.spec.QueueName(),
 		"MW_RESULT="+a.result, "MW_TASK_ID="+string(a.task), "MW_WORKER="+a.instance, "PWD="+dir,
 	))
 }

@@ -145,7 +145,7 @@ func (w *Worker) runHandler(ctx context.Context, a *attempt, deadline time.Time)
 	state := handlerState{limit: w.blobs.resultLimit(ctx), moved: a.moved, s: a.session, file: func() string { return w.dir.attemptPath(a, resultSuffix) }}
 	key := a.idempotencyKey()
 	t := Task{
-		ID: a.task, Name: a.spec.Name, Key: a.submitKey(key), IdempotencyKey: key, Payload: a.spec.Payload, Attempt: a.number,
+		ID: a.task, Name: a.spec.Name, Key: a.submitKey(key), IdempotencyKey: key, Payload: a.spec.Payload, Attempt: a.ordinal(),
 		Fence: a.fence, Worker: a.instance, Deadline: deadline, GPUs: a.gpus.IDs,
 		After: a.afterDir, Steps: a.stepsDir(), ScheduledAt: a.spec.ScheduledAt, Array: a.unit != nil, Index: a.index(), Secrets: maps.Clone(a.secrets), Labels: maps.Clone(a.spec.Labels), state: &state,
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mwqueue/mw/internal/uncharged"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/output"
@@ -148,7 +149,7 @@ func (w *Worker) runElement(next turns.Element, u *attempt, values *turns.Values
 	}
 	w.stats.observeEnd(&a.spec, &r, status)
 	if r.Outcome != task.OutcomeDone { // saves formatting the ID of every element
-		w.failures.observe(a.displayID(), a.number, &a.spec, &r, status)
+		w.failures.observe(a.displayID(), a.ordinal(), &a.spec, &r, status)
 	}
 	end := turns.End{Letter: array.After(r, status), Again: r.Again, CannotStart: a.unstartable, Element: output.Element{
 		Position: a.element, Number: a.number, Started: r.Started, Took: r.Ended.Sub(r.Started),
@@ -237,6 +238,15 @@ func (a *attempt) index() int {
 		return 0
 	}
 	return a.spec.Array.Number(a.element)
+}
+
+// ordinal returns the attempt number that the task receives. An element's records are stored under
+// attempt.number, which omits uncharged attempts so that workers of all versions agree on it.
+func (a *attempt) ordinal() int {
+	if a.unit == nil {
+		return a.number
+	}
+	return a.number + uncharged.Counts(a.unit.assigned.Record.Uncharged).At(a.element)
 }
 
 // displayID returns the ID by which users refer to the attempt's task or element.

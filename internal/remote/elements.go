@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/jsonfields"
 	"github.com/mwqueue/mw/internal/lease"
+	"github.com/mwqueue/mw/internal/uncharged"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -34,7 +35,14 @@ const (
 func (j *job) element(position int) *job {
 	e := *j
 	e.position, e.attempt = position, j.elements.at(position).letter.Charged()+1
+	e.uncharged = uncharged.Counts(j.elements.owed.Uncharged).At(position)
 	return &e
+}
+
+// ordinal returns the attempt number that the handler receives. For an element, job.attempt omits the
+// uncharged attempts.
+func (j *job) ordinal() int {
+	return j.attempt + j.uncharged
 }
 
 // id returns the ID of the job's task. For an element, that is the array.
@@ -176,6 +184,9 @@ func (w *Worker) rangeOps(group []*report) (ops []coordinator.Op, _ array.Owed) 
 		if a := r.record; a != nil {
 			letter, again = array.After(*a, r.status), a.Again
 			part.Took += task.Duration(a.Ended.Sub(a.Started) + minElementTime)
+			if !letter.Ended() && letter.Charged() < r.attempt {
+				part.Uncharged = uncharged.Counts(r.elements.owed.Uncharged).Report(part.Uncharged, r.position)
+			}
 			isShort := len(a.Result) <= array.MaxResult && a.ResultBytes == 0
 			if isShort && letter.Ran() {
 				part.ResultsStored++

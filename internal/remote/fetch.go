@@ -338,7 +338,7 @@ func (j *job) startRecord() []byte {
 func (w *Worker) describe(j *job, now time.Time) api.Job {
 	s := &j.spec
 	out := api.Job{
-		ID: j.String(), Task: j.id(), After: j.after, Attempt: j.attempt, Fence: j.fence, IdempotencyKey: attempts.IdempotencyKey(attempts.TreeID(w.tasks), j.runID(), s.Key),
+		ID: j.String(), Task: j.id(), After: j.after, Attempt: j.ordinal(), Fence: j.fence, IdempotencyKey: attempts.IdempotencyKey(attempts.TreeID(w.tasks), j.runID(), s.Key),
 		Handler: s.Handler, Payload: s.Payload, Name: s.Name, Queue: s.QueueName(), Owner: s.Owner, Env: s.Env, Secrets: j.secrets, Labels: s.Labels,
 		CPUs: int(s.Needs[task.CPUs]), Workflow: s.StepOf, Step: s.Step, ScheduledAt: s.ScheduledAt, Timeout: time.Duration(s.Timeout).Seconds(),
 	}

@@ -66,6 +66,7 @@ type job struct {
 	cancelled bool             // the assignment is a cancel marker, whose zxid is not the job's fence
 	elements  *elementRange    // nil unless the task is an array; shared by the jobs of one range
 	cancels   *array.Unit      // set if the znode is a request to cancel elements
+	uncharged int              // an element's earlier attempts that used up no retry
 
 	// These fields are set by Worker.load.
 	loaded  bool

@@ -72,7 +72,7 @@ func (r *elementRange) without(positions []int) (_ array.Owed, remains bool) {
 	for _, position := range positions {
 		reported[position-r.First] = true
 	}
-	owed := array.Owed{Letters: r.owed.Letters, Failed: r.owed.Failed, Begun: r.owed.Begun}
+	owed := array.Owed{Letters: r.owed.Letters, Failed: r.owed.Failed, Uncharged: r.owed.Uncharged, Begun: r.owed.Begun}
 	for position := range r.openPositions {
 		switch {
 		case reported[position-r.First]:

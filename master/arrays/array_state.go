@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/internal/uncharged"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -48,6 +49,7 @@ type Array struct {
 	alone     []int         // waiting elements that have an entry in the deaths map; they must run in isolation
 
 	unreported unreportedRanges
+	uncharged  uncharged.Counts
 
 	// In blocked, the elements that wait for their counterparts are unfinished. It is nil for an array
 	// without a task.EachElement dependency.
@@ -71,6 +73,7 @@ func New(spec task.Spec, f Found, now time.Time) (*Array, error) {
 	a := &Array{
 		spec: spec, progress: array.NewProgress(spec.Array.Count), deaths: make(map[int]int), lastPart: -1,
 		unsaved: make(map[int]bool), savedIn: make(map[int]int), dead: make(map[array.Range]*death), stored: storedOf(f), isFresh: true,
+		uncharged: parseUncharged(f.Counts),
 	}
 	for k, data := range f.Blocks {
 		if k >= array.Blocks(spec.Array.Count) {
@@ -155,6 +158,8 @@ type Next struct {
 	Letters array.Letters // the elements' state codes, as in [array.Owed]
 	Lost    int           // how many workers have died with one of the elements
 	Failed  int           // see [array.Owed]
+
+	Uncharged [][3]int // see [array.Owed]
 }
 
 // HasNext reports whether any element is waiting for a worker.
@@ -201,6 +206,9 @@ func (a *Array) Next(most, slots int) (n Next, ok bool) {
 	if n, ok = a.take(most, slots); ok && a.spec.Array.MaxFails > 0 {
 		n.Failed = a.progress.Counts().Failures()
 		a.assigned(n.Range)
+	}
+	if ok {
+		n.Uncharged = a.uncharged.Within(n.First, n.Last)
 	}
 	return n, ok
 }

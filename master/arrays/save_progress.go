@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/uncharged"
 	"github.com/mwqueue/mw/task/array"
 )
 
@@ -77,6 +78,7 @@ func (a *Array) Reported(parts []Part) {
 		a.lastPart = n
 		a.parts = append(a.parts, p)
 		a.pace.Add(p.Ended(), p.Took)
+		a.uncharged = a.uncharged.Merge(uncharged.FromMap(p.Uncharged))
 		for _, s := range p.Spans {
 			a.merge(s.First, s.Letters)
 			a.unreported.reported(rangeOf(s))
@@ -140,7 +142,7 @@ func (a *Array) Write(now time.Time) *Write {
 		return true
 	})
 	maps.DeleteFunc(a.deaths, func(position, _ int) bool { return a.progress.At(position).Ended() })
-	w.Counts = Block{Data: a.Counts().Encode(), IsNew: !a.stored.counts}
+	w.Counts = Block{Data: a.encodeCounts(), IsNew: !a.stored.counts}
 	a.saving = w
 	return w
 }

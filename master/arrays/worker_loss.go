@@ -17,6 +17,7 @@ const suspectTime = 100 * time.Millisecond
 type death struct {
 	left      array.Range   // from the first to the last element that the worker did not report
 	owed      []array.Range // the parts of left that the worker did not report
+	begun     int           // no element at or after this position has started
 	suspected int           // how many of the first unreported elements may have killed the worker
 	since     int           // the argument for [Array.IsSaved]; no element is requeued until the loss is saved
 }
@@ -41,6 +42,9 @@ func (a *Array) Died(l Loss) {
 	unit := array.Unit{Range: l.Unit}
 	d := &death{left: l.Owed.Left(unit), owed: l.Owed.Unreported(unit), since: a.Saves()}
 	a.dead[l.Unit] = d
+	if d.begun = d.left.Last + 1; a.spec.AtMostOnce || l.Owed.Begun > 0 {
+		d.begun = l.Owed.Begun
+	}
 	hasBegun := l.Owed.Begun > d.left.First
 	switch {
 	case a.spec.AtMostOnce:
@@ -77,6 +81,7 @@ func (a *Array) Returned(unit array.Range) {
 	}
 	delete(a.dead, unit)
 	a.unreported.reported(d.left)
+	a.countLostAttempts(d)
 	for _, r := range d.owed {
 		if n := min(d.suspected, r.Len()); n > 0 {
 			a.suspect(array.Range{First: r.First, Last: r.First + n - 1})

@@ -73,7 +73,7 @@ func (p *planner) assignElements(u Unit, r *record, to *capacity) {
 	if a.lastAssigned = b.clock.now; a.interval > 0 {
 		a.nextStart = b.clock.now.Add(a.interval)
 	}
-	m := Move{Kind: Assign, Unit: v, Letters: next.Letters, Failed: next.Failed, Spec: b.specs.byUnit[u]}
+	m := Move{Kind: Assign, Unit: v, Letters: next.Letters, Failed: next.Failed, Uncharged: next.Uncharged, Spec: b.specs.byUnit[u]}
 	p.bind(&m, to, next.Lost)
 	p.add(m)
 	b.arrays.updateQueue(u, r, a)

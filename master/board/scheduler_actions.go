@@ -33,13 +33,14 @@ type Move struct {
 	Starts   []byte          // the rate-limit state to persist with the assignment; see [task.Started]
 	KeyStart *keylimit.Start // the start under a rate limit per key, to persist with the assignment
 
-	Letters array.Letters // for Assign of a range, the state codes of its elements; see [array.Owed]
-	Failed  int           // for Assign of a range; see [array.Owed]
-	Saving  *Saving       // for SaveElements, the data to write
-	Workers []string      // for EndElements, the workers that must end the elements in Unit; for Assign, the further nodes
-	Counts  []byte        // for EndArray; see [task.Attempt].Elements
-	Record  *task.Attempt // for EndManaged, the attempt to write
-	Edit    *task.Edit    // for Edit, the new values; the caller derives Spec and Version from them
+	Letters   array.Letters // for Assign of a range, the state codes of its elements; see [array.Owed]
+	Failed    int           // for Assign of a range; see [array.Owed]
+	Uncharged [][3]int      // for Assign of a range; see [array.Owed]
+	Saving    *Saving       // for SaveElements, the data to write
+	Workers   []string      // for EndElements, the workers that must end the elements in Unit; for Assign, the further nodes
+	Counts    []byte        // for EndArray; see [task.Attempt].Elements
+	Record    *task.Attempt // for EndManaged, the attempt to write
+	Edit      *task.Edit    // for Edit, the new values; the caller derives Spec and Version from them
 
 	// Bulk is true if a bulk request caused the move. Such a move does not complete the request. If
 	// it is a Retire move, the task is deleted without entering the history.

@@ -34,6 +34,10 @@ type Owed struct {
 	// set only if the array has a failure limit. The worker may omit it when it updates the record.
 	Failed int `json:"failed,omitempty"`
 
+	// Uncharged counts the elements' earlier attempts that used up no retry. Each entry holds a first
+	// position, a last position and a count, in order. The worker may omit it when it updates the record.
+	Uncharged [][3]int `json:"uncharged,omitempty"`
+
 	Next int `json:"next,omitempty"` // elements before this position have been reported
 	End  int `json:"end,omitempty"`  // elements from this position on have been returned to the master
 

@@ -35,6 +35,10 @@ type Part struct {
 	// worker might. See [task.Safeguards].
 	CannotStart bool `json:"cannot_start,omitempty"`
 
+	// Uncharged maps the position of an element that runs again to the number of its attempts so far
+	// that used up no retry.
+	Uncharged map[int]int `json:"uncharged,omitempty"`
+
 	// Results holds what the elements wrote to $MW_RESULT, keyed by position. Results larger than
 	// [MaxResult] stay on the worker.
 	Results map[int]task.Tail `json:"results,omitempty"`

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/jsonfields"
+	"github.com/mwqueue/mw/internal/uncharged"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/output"
@@ -226,6 +227,9 @@ func part(reports []*report) array.Part {
 		p.Spans, p.CannotStart = append(p.Spans, r.spans...), p.CannotStart || r.cannotStart
 		for _, e := range r.ended {
 			p.Took += task.Duration(e.Took)
+			if !e.Letter.Ended() && e.Letter.Charged() < e.Number {
+				p.Uncharged = uncharged.Counts(r.turn.Record.Uncharged).Report(p.Uncharged, e.Position)
+			}
 			result, ok := e.result()
 			if ok && e.Letter.Ran() {
 				p.ResultsStored++

@@ -1,0 +1,37 @@
+package arrays
+
+import (
+	"encoding/json"
+
+	"github.com/mwqueue/mw/internal/uncharged"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// A countsRecord is the data of the znode at [array.CountsPath]. Only masters read its Uncharged field.
+type countsRecord struct {
+	array.Counts
+	Uncharged uncharged.Counts `json:"uncharged,omitempty"`
+}
+
+func parseUncharged(data []byte) uncharged.Counts {
+	var r countsRecord
+	_ = json.Unmarshal(data, &r) // fields of the wrong type stay zero
+	return uncharged.Counts(nil).Merge(r.Uncharged)
+}
+
+// encodeCounts returns the array's countsRecord. It first drops the attempts of finished elements.
+func (a *Array) encodeCounts() []byte {
+	a.uncharged = a.uncharged.Compact(func(first, last int) bool { return a.isFinished(array.Range{First: first, Last: last}) })
+	data, _ := json.Marshal(countsRecord{a.Counts(), a.uncharged}) // cannot fail for integer fields
+	return data
+}
+
+// countLostAttempts counts an attempt for each element that a dead worker may have started.
+func (a *Array) countLostAttempts(d *death) {
+	for _, r := range d.owed {
+		if r.Last = min(r.Last, d.begun-1); !a.isFinished(r) {
+			a.uncharged = a.uncharged.Increment(r.First, r.Last)
+			a.unsaved[r.First/array.BlockLen] = true
+		}
+	}
+}
