@@ -262,7 +262,7 @@ func equalExceptDependencies(a, b task.Spec) bool {
 		}
 		s.After, s.HeldWith, s.Requires, s.Owner, s.Key = nil, "", nil, "", caller.UnscopedKey(s.Key)
 		*s = seal.Remove(*s)
-		s.Parent, s.Depth = "", 0
+		s.Parent, s.Depth, s.DirID = "", 0, ""
 		if s.Array != nil {
 			shape := *s.Array
 			shape.Digest, shape.Chosen = "", false

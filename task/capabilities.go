@@ -24,7 +24,7 @@ func Words() []string {
 	return []string{"requires", wordStdin, wordQueue, wordAfter, wordRetry, wordOnce, wordExpire, wordHeld, wordNeeds, wordAt, wordHooks, wordHeldWith, WordDrain, WordSchedule, WordArray, bulk.Capability, backlog.Capability,
 		wordEncryptedEnv, wordConstraint, signals.Capability,
 		wordImage, wordGPUShares, gang.Capability, wordInputs, wordShell, secret.Capability, WordAfterRetries, cronsyntax.Capability, owners.Capability, lease.Capability, WordWorkflow, wordMaxMemory,
-		ControlEdit, wordDebounce, keylimit.Capability, webhook.Capability, wordPacing}
+		ControlEdit, wordDebounce, keylimit.Capability, webhook.Capability, wordPacing, wordPlaceholders}
 }
 
 const (
@@ -92,6 +92,7 @@ func (s Spec) WithRequires() Spec {
 		{webhook.Capability, s.usesWebhook()},
 		{WordArray, s.Array != nil},
 		{wordPacing, s.needsPacing()},
+		{wordPlaceholders, s.needsParsedPlaceholders()},
 		{WordWorkflow, s.needsWorkflows()},
 		{wordHeldWith, s.HeldWith != "" || s.Control == ControlStart},
 	} {

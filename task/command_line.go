@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/mwqueue/mw/internal/lazyregexp"
 	"github.com/mwqueue/mw/internal/shellsyntax"
 )
 
@@ -27,6 +28,28 @@ func (s *Spec) needsOtherShell() bool {
 		return s.Interpreter != "sh" && s.Interpreter != "/bin/sh"
 	}
 	return shellsyntax.CallsExportedFunction(s.Shell, s.Argv, s.Env) || s.Shell != "" && shellsyntax.BashFeature(s.Shell, shellsyntax.Host{}) != ""
+}
+
+// wordPlaceholders is the capability to quote placeholders according to the shell's whole grammar.
+const wordPlaceholders = "placeholders"
+
+// bracedWord matches what may be a placeholder, or else a shell variable such as ${HOME}.
+var bracedWord = lazyregexp.New(`\$?\{(#|[\pL\pN_./-]*)\}`)
+
+// needsParsedPlaceholders reports whether an array could run incorrectly on a worker that only matches
+// quotes and parentheses to quote its placeholders.
+func (s *Spec) needsParsedPlaceholders() bool {
+	if s.Array == nil || s.Shell == "" {
+		return false
+	}
+	var pieces []string
+	done := 0
+	for _, at := range bracedWord().FindAllStringIndex(s.Shell, -1) {
+		if s.Shell[at[0]] != '$' {
+			pieces, done = append(pieces, s.Shell[done:at[0]]), at[1]
+		}
+	}
+	return shellsyntax.IsIntricate(append(pieces, s.Shell[done:]))
 }
 
 // bourneShells lists the shells that understand the variable references that replace an array's
@@ -52,13 +75,14 @@ func (s *Spec) validateInterpreter() error {
 // withoutAmbient removes what mw adds to a spec without being asked. A repeated submit then matches
 // its idempotency key even if it comes from another login shell or another version of mw.
 func (s Spec) withoutAmbient() Spec {
-	if s.Requires = slices.DeleteFunc(slices.Clone(s.Requires), func(word string) bool { return word == wordShell }); len(s.Requires) == 0 {
+	isAmbient := func(word string) bool { return word == wordShell || word == wordPlaceholders }
+	if s.Requires = slices.DeleteFunc(slices.Clone(s.Requires), isAmbient); len(s.Requires) == 0 {
 		s.Requires = nil
 	}
 	if s.PathPrefix != "" {
 		s.PathPrefix, s.Env = "", maps.Clone(s.Env)
 		maps.DeleteFunc(s.Env, func(name, _ string) bool { _, is := shellsyntax.FunctionName(name); return is })
 	}
-	s.Parent, s.Depth = "", 0
+	s.Parent, s.Depth, s.DirID = "", 0, ""
 	return s.withoutSeals()
 }

@@ -35,3 +35,19 @@ func TestDigestIgnoresTheCallersShell(t *testing.T) {
 		t.Error("a variable does not change the digest")
 	}
 }
+
+func TestOnlyIntricatePlaceholdersRequireACapability(t *testing.T) {
+	for line, want := range map[string]bool{
+		`gzip {} "${HOME}/{/.}" '{}' # all`: false, "cat <<E\n${MW_INDEX}\nE": false, `awk '{print}' "$(ls {})"`: false,
+		"# don't\necho {}": true, "cat <<E\n{}\nE": true, "echo $(({#} + 1))": true, `echo $'{}\n'`: true,
+	} {
+		released := Spec{Shell: line, Interpreter: "sh", Array: &Array{Count: 1}, Requires: []string{WordArray}}
+		spec := released.WithRequires()
+		if got := len(spec.Requires) > 1; got != want {
+			t.Errorf("%q requires %v", line, spec.Requires)
+		}
+		if spec.DirID = "any"; DigestSpec(spec.Encode()) != DigestSpec(released.Encode()) {
+			t.Errorf("%q: the digest changed", line)
+		}
+	}
+}

@@ -84,6 +84,10 @@ type Spec struct {
 	// command's PATH. Older workers ignore it.
 	PathPrefix string `json:"path_prefix,omitempty"`
 
+	// DirID identifies the submitter's own directory at the path Dir. A worker that has another
+	// directory at this path adds a warning to the attempt. Older workers ignore it.
+	DirID string `json:"dir_id,omitempty"`
+
 	// Priority ranges from -100 to 100, and tasks with higher values start first. To prevent
 	// starvation, each day of waiting counts as one priority level. Older masters ignore Priority
 	// and start tasks in order of age.
@@ -270,6 +274,8 @@ func (s *Spec) scan(name, value []byte) bool {
 		return scanString(value, &s.Seal)
 	case "dir":
 		return scanString(value, &s.Dir)
+	case "dir_id":
+		return scanString(value, &s.DirID)
 	case "priority":
 		return scanNumber(value, &s.Priority)
 	case "queue":
@@ -315,7 +321,7 @@ func (s *Spec) isSimple() bool {
 	return s.Workflow == nil && s.StepOf == "" && s.Step == "" && s.ScheduledAt.IsZero() &&
 		s.EncryptedEnv == "" && s.Constraint == "" && !s.Exclusive && s.Signal == nil && s.Nodes == 0 && s.AttachKey == "" &&
 		s.Edited == nil && s.Debounce == nil && s.Labels == nil && s.Webhook == "" && s.Parent == "" && s.Depth == 0 &&
-		s.Inputs == nil && s.Interpreter == "" && s.Image == "" && s.PathPrefix == "" && s.Secrets == nil &&
+		s.Inputs == nil && s.Interpreter == "" && s.Image == "" && s.PathPrefix == "" && s.DirID == "" && s.Secrets == nil &&
 		!s.Unique && s.KeyFor == 0 && s.Env == nil && s.Dir == "" && s.Stdin == nil && s.Timeout == 0 && s.Priority == 0 &&
 		s.Queue == "" && s.On == nil && s.Needs == nil && s.After == nil && !s.Held && s.HeldWith == "" && s.Control == "" &&
 		s.Task == "" && s.Retries == 0 && s.Backoff == Backoff{} && s.RetryOn == nil && s.FailOn == nil && s.At.IsZero() &&

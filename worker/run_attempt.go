@@ -107,7 +107,7 @@ func (a *attempt) conclude(r task.Attempt) (task.Attempt, task.Status) {
 		r.Charged = a.charged
 		return r, ""
 	}
-	return spec.Conclude(r, max(a.number-a.assigned.Declined, a.charged+1), a.charged, rand.Float64())
+	return spec.Conclude(r, max(a.ordinal()-a.assigned.Declined, a.charged+1), a.charged, rand.Float64())
 }
 
 // grace returns the time between SIGTERM and SIGKILL for the attempt's command.
@@ -237,6 +237,7 @@ func (w *Worker) run(ctx context.Context, a *attempt) (task.Attempt, error) {
 		return r, err
 	}
 	attempts.MaskRecord(a.mask, &r)
+	a.warnIfUnshared(&r)
 	w.storeOutput(live, a, &r)
 	r.Worker = a.instance
 	// Record where to fetch the output, unless the attempt succeeded without output or files.
@@ -339,5 +340,5 @@ func (a *attempt) exportSpans(r task.Attempt) {
 		failed = cmp.Or(r.Error, string(r.Outcome))
 	}
 	a.trace.End(trace.Span{Name: "mw run", Start: r.Started, End: r.Ended, Failed: failed, Attributes: append(about,
-		[2]string{"mw.attempt", strconv.Itoa(a.number)}, [2]string{"mw.worker", a.instance}, [2]string{"mw.outcome", string(r.Outcome)})})
+		[2]string{"mw.attempt", strconv.Itoa(a.ordinal())}, [2]string{"mw.worker", a.instance}, [2]string{"mw.outcome", string(r.Outcome)})})
 }

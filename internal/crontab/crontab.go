@@ -29,7 +29,7 @@ var (
 // does not validate the times.
 func Parse(text string, isSystem bool) (entries []Entry, err error) {
 	env := make(map[string]string)
-	for i, line := range strings.Split(text, "\n") {
+	for i, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
 		line = strings.TrimLeft(strings.TrimSuffix(line, "\r"), " \t")
 		if line == "" || line[0] == '#' {
 			continue

@@ -157,7 +157,7 @@ func covered(s task.Spec) task.Spec {
 	s.Seal, s.After, s.OnSuccess, s.OnFailure = "", nil, nil, nil // hooks have their own seals
 	s.Key, s.Unique, s.KeyFor, s.Singleton, s.Requires = "", false, 0, false, nil
 	s.RetryOf, s.RetryRoot, s.RetryPartial, s.RetryRemaining = "", "", false, false
-	s.Edited, s.Debounce = nil, nil
+	s.Edited, s.Debounce, s.DirID = nil, nil, ""
 	s.StepOf, s.Step, s.ScheduledAt = "", "", time.Time{}
 	s.Priority, s.Queue, s.On, s.Needs, s.Held, s.HeldWith = 0, "", nil, nil, false, ""
 	s.Constraint, s.Exclusive = "", false

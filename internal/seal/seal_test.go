@@ -46,6 +46,7 @@ func TestSealCoversWhatRuns(t *testing.T) {
 		`{"dir":"/d"}`:                           ErrInvalid,
 		`{"stdin":"x"}`:                          ErrInvalid,
 		`{"interpreter":"zsh"}`:                  ErrInvalid,
+		`{"dir_id":"d"}`:                         nil,
 		`{"path_prefix":"/p"}`:                   ErrInvalid,
 		`{"array":{"first":7}}`:                  ErrInvalid,
 		`{"array":{"values":[]}}`:                ErrInvalid,

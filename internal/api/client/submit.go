@@ -153,6 +153,9 @@ func (c *Client) SubmitMany(ctx context.Context, specs []task.Spec) ([]ops.Ref, 
 		}
 		batch := specs[first:end]
 		refs, err := c.submitBatch(ctx, batch)
+		if plain, retry := withoutDirIDs(err, batch...); retry {
+			refs, err = c.submitBatch(ctx, plain)
+		}
 		for i, ref := range refs[:min(len(refs), len(batch))] {
 			all[first+i] = claim(ref, batch[i].Key)
 		}
@@ -231,6 +234,9 @@ func (c *Client) SubmitArray(ctx context.Context, spec task.Spec, values submit.
 		}
 		return []ops.Ref{out.Ref}, nil
 	})
+	if plain, retry := withoutDirIDs(err, spec); retry {
+		return c.SubmitArray(ctx, plain[0], values)
+	}
 	if refs, err = c.awaitOutcome(refs, err); len(refs) == 0 {
 		return ops.Selection{}, err
 	}

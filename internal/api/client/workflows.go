@@ -26,6 +26,9 @@ func (c *Client) SubmitWorkflow(ctx context.Context, spec task.Spec) (ops.Workfl
 		out, err := callOnce(ctx, c, base, api.SubmitWorkflowSpec, in)
 		return append([]ops.Ref{out.Ref}, out.Steps...), err
 	}))
+	if plain, retry := withoutDirIDs(err, spec); retry {
+		return c.SubmitWorkflow(ctx, plain[0])
+	}
 	if err != nil {
 		return ops.WorkflowRef{}, err
 	}

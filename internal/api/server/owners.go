@@ -30,7 +30,7 @@ const (
 var specFields = map[string]fieldRule{
 	"key": settable, "unique": settable | public, "key_for": settable | public,
 	"shell": settable | public, "argv": settable | public, "handler": settable | public, "interpreter": settable | public,
-	"payload": settable, "env": settable, "stdin": settable, "inputs": settable, "path_prefix": settable, "secrets": settable,
+	"payload": settable, "env": settable, "stdin": settable, "inputs": settable, "path_prefix": settable, "dir_id": settable, "secrets": settable,
 	"name": settable | public, "dir": settable | public, "image": settable | public, "nodes": settable | public, "attach_key": settable, "queue": settable | public, "priority": settable | public,
 	"on": settable | public, "needs": settable | public, "held": settable | public, "requires": settable | public,
 	"timeout": settable | public, "expire": settable | public, "grace": settable | public, "max_mem": settable | public,

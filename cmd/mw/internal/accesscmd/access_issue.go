@@ -38,7 +38,7 @@ Examples:
 			&cli.IntFlag{Name: "days", Usage: "make the files valid for `N` days", Value: 3650},
 			authorityFlag(),
 		},
-		Action: cmdline.FlagsAfterNames(issueAccess),
+		Action: issueAccess,
 	}
 }
 

@@ -30,7 +30,7 @@ Examples:
 			authorityFlag(),
 			&cli.BoolFlag{Name: "digest", Usage: "issue passwords instead of certificates, for an Apache ZooKeeper that does not trust mw's authority"},
 		},
-		Action: cmdline.FlagsAfterName(newAuthority),
+		Action: newAuthority,
 	}
 }
 

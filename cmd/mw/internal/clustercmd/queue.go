@@ -56,7 +56,7 @@ Examples:
 					&cli.Int64Flag{Name: "max-waiting", Usage: "reject submits while `N` of the queue's tasks are waiting; 0 means no limit", DefaultText: "0"},
 					&cli.StringFlag{Name: "max-waiting-bytes", Usage: "reject submits while the queue's waiting tasks take `SIZE`, such as 100M; 0 means no limit", DefaultText: "0"},
 				}, cmdline.GlobalFlags()...),
-				Action: cmdline.FlagsAfterName(setQueue),
+				Action: setQueue,
 			},
 			queuePauseCommand("pause", "stop starting new tasks from a queue", true),
 			queuePauseCommand("resume", "resume a paused queue", false),

@@ -86,9 +86,6 @@ Existing blobs are not moved. To keep them, copy the old location first.`,
 }
 
 func setStore(c *cli.Context) error {
-	if args := cmdline.FlagsFirst(c); args != nil {
-		return c.Command.Run(c.Lineage()[1], args...)
-	}
 	change, err := parseStoreChange(c)
 	if err == nil {
 		err = cmdline.CheckOutput(c)

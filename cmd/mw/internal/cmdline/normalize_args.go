@@ -2,8 +2,6 @@ package cmdline
 
 import (
 	"cmp"
-	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -22,26 +20,25 @@ func Argv(c *cli.Context) []string {
 
 // NormalizeArgs rewrites a command line into the form that urfave/cli accepts. It splits attached
 // values (-n1 becomes -n 1) and combined short flags (-sn becomes -s -n), and it moves flags that
-// follow task IDs in front of the IDs. Other positional arguments, and everything after them, are
-// left unchanged.
+// follow a command's arguments in front of them. The arguments of [verbatimCommands] are left unchanged.
 func NormalizeArgs(app *cli.App, argv []string) []string {
 	line, rest := argv[:1:1], argv[1:]
 	var command string // the top-level command, not a subcommand
-	var ids []string
+	var path, arguments []string
 	var at *cli.Command
 	commands, flags := app.Commands, app.Flags
 	for len(rest) > 0 {
 		word := rest[0]
-		if len(word) < 2 || word[0] != '-' {
+		if len(word) < 2 || word[0] != '-' || len(arguments) > 0 && '0' <= word[1] && word[1] <= '9' {
 			i := slices.IndexFunc(commands, func(c *cli.Command) bool { return c.HasName(word) })
-			if i < 0 && slices.Contains(idCommands, command) {
-				ids, rest = append(ids, word), rest[1:]
+			if i < 0 && at != nil && len(commands) == 0 && !slices.Contains(verbatimCommands, strings.Join(path, " ")) {
+				arguments, rest = append(arguments, word), rest[1:]
 				continue
 			}
 			if i < 0 {
 				break
 			}
-			at, command = commands[i], cmp.Or(command, word)
+			at, command, path = commands[i], cmp.Or(command, word), append(path, commands[i].Name)
 			commands, flags = at.Subcommands, at.Flags
 			if line, rest = append(line, word), rest[1:]; at.SkipFlagParsing {
 				return append(line, rest...)
@@ -49,7 +46,7 @@ func NormalizeArgs(app *cli.App, argv []string) []string {
 			continue
 		}
 		if word == "--" {
-			break
+			return slices.Concat(line, rest[:1], arguments, rest[1:])
 		}
 		if len(commands) == 0 && isHelp(word) {
 			return append(line, word) // Drop the remaining words, which urfave/cli would treat as a help topic.
@@ -62,19 +59,22 @@ func NormalizeArgs(app *cli.App, argv []string) []string {
 			words[0] = "--jobs" // GNU parallel accepts several spellings on one line, and uses the last value.
 		}
 		line, rest = append(line, words...), rest[1:]
-		if wants && len(rest) > 0 {
+		if wants && len(rest) == 0 {
+			return line // An argument must not become the missing value.
+		}
+		if wants {
 			line, rest = append(line, rest[0]), rest[1:]
 		}
 	}
 	if at != nil && hasTrailingHelp(at, line, rest) {
 		return append(line, "--help")
 	}
-	return slices.Concat(line, ids, rest)
+	return slices.Concat(line, arguments, rest)
 }
 
-// idCommands lists the commands whose only arguments are task IDs, names or URLs. These never look
-// like a flag, so flags may appear anywhere.
-var idCommands = []string{"status", "explain", "wait", "logs", "results", "result", "cancel", "retry", "resume", "signal", "requeue", "hold", "release", "token", "secret", "login"}
+// verbatimCommands lists the commands whose arguments may look like flags, because they are another
+// command line or free text. In all other commands, flags may appear anywhere.
+var verbatimCommands = []string{"submit", "each", "cron add", "lock", "zk", "report", "autoscale"}
 
 // SplitShortFlags splits combined short flags, such as "-sn1" into "-s", "-n" and "1". Any other
 // word is returned unchanged. The wants result reports whether the last flag takes the next word as
@@ -111,76 +111,6 @@ func AfterDoubleDash(argv, args []string) bool {
 // FlagsMovedKey is a context key. It is set when a command is rerun with its trailing flags moved
 // in front of the arguments, and it prevents a second rerun.
 type FlagsMovedKey struct{}
-
-// FlagsAfterName allows flags after a command's single name argument, as in "mw cron pause nightly
-// --for 7d".
-func FlagsAfterName(action cli.ActionFunc) cli.ActionFunc {
-	return allowTrailingFlags(action, func([]string) int { return 1 })
-}
-
-// FlagsAfterNames allows flags after any number of name arguments.
-func FlagsAfterNames(action cli.ActionFunc) cli.ActionFunc {
-	return allowTrailingFlags(action, func(words []string) int {
-		return slices.IndexFunc(words, func(word string) bool { return strings.HasPrefix(word, "-") })
-	})
-}
-
-// allowTrailingFlags wraps an action so that flags may follow the command's leading arguments. The
-// count function returns the number of those arguments. If flags follow them, the command is rerun
-// with the flags moved to the front.
-func allowTrailingFlags(action cli.ActionFunc, count func(words []string) int) cli.ActionFunc {
-	return func(c *cli.Context) error {
-		words := c.Args().Slice()
-		n := count(words)
-		if n < 1 || len(words) <= n || !strings.HasPrefix(words[n], "-") || c.Context.Value(FlagsMovedKey{}) != nil {
-			return action(c)
-		}
-		line := slices.Concat(Argv(c)[:len(Argv(c))-len(words)], words[n:], words[:n])
-		return Rerun(context.WithValue(c.Context, FlagsMovedKey{}, true), c, line)
-	}
-}
-
-// FlagsFirst returns the command line with trailing flags moved in front of the arguments, or nil
-// if there are no trailing flags. Without this step, "mw server members remove 2 --servers X" would
-// ignore the flag and change the wrong ensemble.
-func FlagsFirst(c *cli.Context) []string {
-	var flags, rest []string
-	args := c.Args().Slice()
-	for i := 0; i < len(args); i++ {
-		if args[i] == "--" {
-			rest = append(rest, args[i+1:]...)
-			break
-		}
-		if len(args[i]) < 2 || args[i][0] != '-' {
-			rest = append(rest, args[i])
-			continue
-		}
-		flags = append(flags, args[i])
-		name, _, whole := strings.Cut(strings.TrimLeft(args[i], "-"), "=")
-		if name == "help" || name == "h" {
-			return []string{c.Command.Name, "--help"}
-		}
-		if _, isBool := FindFlag(c, name).(*cli.BoolFlag); whole || isBool {
-			continue
-		}
-		if i++; i == len(args) {
-			// The last flag lacks its value. Return only the flags, so that urfave/cli reports the
-			// error.
-			return append([]string{c.Command.Name}, flags...)
-		}
-		flags = append(flags, args[i])
-	}
-	if flags == nil {
-		return nil
-	}
-	line := []string{c.Command.Name}
-	for _, f := range c.Command.Flags {
-		if name := f.Names()[0]; slices.Contains(c.LocalFlagNames(), name) {
-			line = append(line, fmt.Sprintf("--%s=%v", name, c.Value(name)))
-		}
-	}
-	return slices.Concat(line, flags, []string{"--"}, rest)
-}
 
 // MisplacedFlag searches the arguments of the user's program for a long flag that the mw command
 // also has. It returns the first such flag, or "". Short flags are ignored, because they often

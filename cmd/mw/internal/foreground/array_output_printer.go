@@ -6,12 +6,15 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
+	"github.com/mwqueue/mw/internal/dirid"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task/array"
@@ -43,6 +46,8 @@ type ElementPrinter struct {
 	warnings int           // number of elements with a warning
 	Named    int           // number of failed elements reported so far
 	warned   bool          // an unreachable worker has been reported
+
+	unshared map[string]int // number of elements by host, for hosts with another working directory
 }
 
 // A Recorder is called for each element, and must call print once.
@@ -100,8 +105,12 @@ func (p *ElementPrinter) retryMissing(ctx context.Context) error {
 }
 
 // ReportMissing prints the number of lost or incomplete outputs, and returns [ErrIncomplete] if
-// there are any.
+// there are any. It also names the hosts on which elements may have left files.
 func (p *ElementPrinter) ReportMissing() error {
+	for _, host := range slices.Sorted(maps.Keys(p.unshared)) {
+		console.Notef("warning: elements that ran in the unshared directory on %s: %d", console.Abbreviate(host, 80), p.unshared[host])
+	}
+	clear(p.unshared)
 	n := ops.Count(p.missing)
 	if n > 0 {
 		console.Notef("the output of %d elements is missing: no reachable worker has it", n)
@@ -196,7 +205,7 @@ func (p *ElementPrinter) printOne(ctx context.Context, e ops.ElementOutput, stdo
 	if e.Gone > 0 || written < e.StdoutBytes+e.StderrBytes {
 		p.partial++
 	}
-	if e.Warning != "" {
+	if e.Warning != "" && !p.countUnshared(e.Warning) {
 		if p.warnings++; p.warnings <= MaxNamed {
 			console.Notef("warning: %s: %s", p.Elements.ElementName(e.Position), console.Abbreviate(e.Warning, 400))
 		} else if p.warnings == MaxNamed+1 {
@@ -219,6 +228,19 @@ func (p *ElementPrinter) printOne(ctx context.Context, e ops.ElementOutput, stdo
 	}
 	console.Notef("%s", text)
 	return nil
+}
+
+// countUnshared counts a warning about an unshared working directory, and reports whether it is a repeat.
+func (p *ElementPrinter) countUnshared(warning string) bool {
+	host, ok := dirid.WarnedHost(warning)
+	if !ok {
+		return false
+	}
+	if p.unshared == nil {
+		p.unshared = make(map[string]int)
+	}
+	p.unshared[host]++
+	return p.unshared[host] > 1
 }
 
 // An errorRecorder is a writer that records the error of its last write.

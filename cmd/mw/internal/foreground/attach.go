@@ -11,12 +11,14 @@ import (
 	"io"
 	"os"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/dirid"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -202,8 +204,16 @@ func printResult(r submit.Result, stdout io.Writer) (err error) {
 	return err
 }
 
+// unsharedHosts holds the hosts whose unshared working directory has been reported.
+var unsharedHosts sync.Map
+
 // NoteWarning prints the warning of a task's last attempt, if it has one.
 func NoteWarning(r submit.Result) {
+	if host, ok := dirid.WarnedHost(r.Last.Warning); ok {
+		if _, reported := unsharedHosts.LoadOrStore(host, true); reported {
+			return
+		}
+	}
 	if r.Last.Warning != "" {
 		console.Notef("warning: %s: %s", r.ID, console.Abbreviate(r.Last.Warning, 400))
 	}

@@ -85,9 +85,6 @@ func membersChange(name, argument, usage string, plan func(c *cli.Context, curre
 		Name:        name, Usage: usage, UsageText: fmt.Sprintf("mw server members %s [flags] %s…", name, argument),
 		Flags: append(membersFlags(), cmdline.OutputFlag()),
 		Action: func(c *cli.Context) error {
-			if args := cmdline.FlagsFirst(c); args != nil {
-				return c.Command.Run(c.Lineage()[1], args...)
-			}
 			if !c.Args().Present() {
 				return cmdline.Usagef(c, "%s takes at least one %s", name, argument)
 			}

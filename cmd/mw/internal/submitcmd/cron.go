@@ -59,7 +59,7 @@ Examples:
 				Description: `The scheduled times are not affected. If the schedule has an --overlap rule and
 its previous task has not finished, nothing is submitted and the exit code is 1.`,
 				Flags:  cmdline.ServiceFlags(),
-				Action: cmdline.FlagsAfterName(runSchedule),
+				Action: runSchedule,
 			},
 			{
 				Name: "rm", Usage: "delete a schedule", UsageText: "mw cron rm [flags] NAME",

@@ -166,6 +166,9 @@ func scheduledTask(c *cli.Context) (task.Spec, error) {
 	if err != nil {
 		return spec, err
 	}
+	if scriptOf(c) == nil && strings.Contains(spec.Shell+strings.Join(spec.Argv, " "), `\%`) {
+		console.Notef(`warning: the command contains \%%, and mw keeps the backslash, unlike cron: write %% instead, or use "mw cron import"`)
+	}
 	if isTyped(c, "param") {
 		return spec, cmdline.Usagef(c, "--param requires --file")
 	}

@@ -33,12 +33,12 @@ Example:
 			&cli.BoolFlag{Name: "all", Usage: "also run the times that have already succeeded"},
 			&cli.BoolFlag{Name: "dry-run", Usage: "print the times without submitting anything"},
 		}, cmdline.ServiceFlags()...),
-		Action: cmdline.FlagsAfterName(func(c *cli.Context) error {
+		Action: func(c *cli.Context) error {
 			if !c.IsSet("from") {
 				return cmdline.Usagef(c, "backfill needs --from")
 			}
 			return withSchedule(c, func(client ops.Queue, name string) error { return backfill(c, client, name) })
-		}),
+		},
 	}
 }
 

@@ -19,7 +19,7 @@ the time from a run's submission to its end.`,
 		Flags: append([]cli.Flag{
 			&cli.IntFlag{Name: "limit", Aliases: []string{"n"}, Value: 50, Usage: "list the newest `N` runs"},
 		}, cmdline.GlobalFlags()...),
-		Action: cmdline.FlagsAfterName(func(c *cli.Context) error {
+		Action: func(c *cli.Context) error {
 			limit := c.Int("limit")
 			if limit < 1 {
 				return cmdline.Usagef(c, "--limit is %d, must be at least 1", limit)
@@ -38,7 +38,7 @@ the time from a run's submission to its end.`,
 				}
 				return runListing(runs, time.Now()).Print(c)
 			})
-		}),
+		},
 	}
 }
 

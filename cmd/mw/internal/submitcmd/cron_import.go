@@ -11,16 +11,17 @@ import (
 	"os/user"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
+	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/internal/crontab"
-	"github.com/mwqueue/mw/internal/lazyregexp"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -30,8 +31,11 @@ func cronImportCommand() *cli.Command {
 	return &cli.Command{
 		Name: "import", Usage: "create schedules from a crontab", UsageText: "mw cron import [flags] FILE",
 		Description: `Creates one schedule for each entry of the crontab FILE, or of stdin for -. If
-any line is invalid, nothing is imported. A schedule is named PREFIX-PROGRAM and
-replaces any schedule with that name. The flags apply to all entries.
+any line is invalid, nothing is imported. A schedule is named PREFIX-PROGRAM. The
+flags apply to all entries.
+
+Repeating an import adds, changes and removes the schedules of that PREFIX, so
+that they match the file. Each difference is printed.
 
 As in cron, a variable applies to the entries after it, SHELL selects the shell,
 CRON_TZ sets the time zone, and an unescaped % starts the command's input.
@@ -43,9 +47,9 @@ Examples:
 		Flags: slices.Concat([]cli.Flag{
 			&cli.BoolFlag{Name: "system", Usage: "expect a user name after the times", DefaultText: "true for /etc/crontab and /etc/cron.d"},
 			&cli.StringFlag{Name: "prefix", Usage: "start the schedules' names with `PREFIX`", DefaultText: "the file's name, or cron for stdin"},
-			&cli.BoolFlag{Name: "dry-run", Usage: "list the schedules without creating them"},
+			&cli.BoolFlag{Name: "dry-run", Usage: "print the differences and the schedules without changing anything"},
 		}, timingFlags(), slices.DeleteFunc(scheduleFlags(), func(f cli.Flag) bool { return slices.Contains(commandFlags, f.Names()[0]) })),
-		Action: cmdline.FlagsAfterName(importCrontab),
+		Action: importCrontab,
 	}
 }
 
@@ -56,41 +60,123 @@ func importCrontab(c *cli.Context) error {
 	if c.NArg() != 1 {
 		return cmdline.Usagef(c, "import takes one crontab file, or - for stdin")
 	}
+	if scratchFlag(c) != "" {
+		return cmdline.Usagef(c, `--input needs a scratch directory, but a crontab's commands run in the home directory: use "mw cron add"`)
+	}
+	if err := cmdline.CheckOutput(c); err != nil {
+		return err
+	}
 	file := c.Args().First()
 	entries, err := readCrontab(c, file)
 	if err != nil {
 		return err
 	}
-	var schedules []task.Schedule
-	var rows []ops.Schedule
-	names := scheduleNames(cmp.Or(c.String("prefix"), nameWord(filepath.Base(file)), "cron"), entries)
-	for i, e := range entries {
-		s, err := scheduleOf(c, names[i], e)
+	m := crontabImport{
+		prefix:    cmp.Or(c.String("prefix"), crontab.NameWord(filepath.Base(file)), "cron"),
+		hasPrefix: c.String("prefix") != "", source: crontabSource(file),
+	}
+	if len(entries) == 0 && file == fromStdin && !m.hasPrefix { // "crontab -l" may have failed.
+		return cmdline.Usagef(c, "stdin has no entries; to remove the schedules of an earlier import, pass --prefix %s", m.prefix)
+	}
+	for _, e := range entries {
+		s, err := m.scheduleOf(c, e)
 		if err != nil {
 			return cmdline.Usagef(c, "%s:%d: %s", file, e.Line, cmdline.ErrorText(err))
 		}
-		schedules = append(schedules, s)
-		rows = append(rows, ops.Schedule{ScheduleStatus: ops.ScheduleStatus{Name: names[i], Cron: s.Cron, Zone: s.Zone}, Command: e.Command})
+		m.schedules = append(m.schedules, s)
 	}
-	if c.Bool("dry-run") {
-		return scheduleListing(rows, time.Now()).Print(c)
+	var existing []ops.Schedule
+	client, err := connect.OpenClient(c)
+	if err == nil {
+		defer client.Close()
+		existing, err = client.Schedules(c.Context)
 	}
-	return connect.WithClient(c, func(client ops.Queue) error {
-		for i, name := range names {
-			before, err := client.PutSchedule(c.Context, name, schedules[i])
-			if err == nil {
-				rows[i], err = client.Schedule(c.Context, name)
-			}
-			if err != nil {
-				return cmdline.WithHint(err, "%d of %d entries were imported; it is safe to repeat the command", i, len(names))
-			}
-			if before != nil {
-				console.Notef("replaced the existing schedule %s: %s %s", name, strings.TrimSpace(before.Cron+" "+before.Zone), before.Command)
-			}
+	if err != nil {
+		if !c.Bool("dry-run") || c.Context.Err() != nil {
+			return err
 		}
-		console.Notef("remove the entries from the crontab, or they will run twice")
-		return scheduleListing(rows, time.Now()).Print(c)
-	})
+		console.Notef("warning: the entries are not compared with the existing schedules: %s", cmdline.ErrorText(err))
+	}
+	m.owner = caller.From(c.Context).Name
+	steps, err := m.plan(existing)
+	switch {
+	case err != nil:
+		return cmdline.Usagef(c, "%v", err)
+	case len(steps) == 0:
+		return cmdline.Usagef(c, "%s has no entries", file)
+	case c.Bool("dry-run"):
+		return printImport(c, steps)
+	}
+	return applyImport(c, client, steps)
+}
+
+// crontabSource returns the value of [sourceLabel] for a file.
+func crontabSource(file string) string {
+	if path, err := filepath.Abs(file); err == nil && file != fromStdin {
+		file = path
+	}
+	host, _ := os.Hostname() // Without a name, the path alone identifies the file.
+	const maxPath = 200
+	return host + ":" + strings.Trim(fmt.Sprintf("%q", file[max(0, len(file)-maxPath):]), `"`)
+}
+
+// printImport implements --dry-run.
+func printImport(c *cli.Context, steps []importStep) error {
+	var rows []ops.Schedule
+	for _, step := range steps {
+		if action := step.action(); action != "keep" {
+			console.Notef("would %s %s", action, step)
+		}
+		if s := step.after; s != nil {
+			status := ops.ScheduleStatus{Name: step.name, Cron: s.Cron, Zone: s.Zone}
+			rows = append(rows, ops.Schedule{ScheduleStatus: status, Command: specOf(*s).Shell})
+		}
+	}
+	return scheduleListing(rows, time.Now()).Print(c)
+}
+
+// applyImport carries out the steps, and lists the crontab's schedules.
+func applyImport(c *cli.Context, client ops.Queue, steps []importStep) error {
+	var rows []ops.Schedule
+	counts := make(map[string]int)
+	for i, step := range steps {
+		row, err := step.apply(c, client)
+		if err != nil {
+			return cmdline.WithHint(err, "%d of %d schedules were processed; it is safe to repeat the command", i, len(steps))
+		}
+		if step.after != nil {
+			rows = append(rows, row)
+		}
+		action := step.action()
+		if counts[action]++; action != "keep" {
+			console.Notef("%sed %s", strings.TrimSuffix(action, "e"), step)
+		}
+	}
+	console.Notef("%d added, %d changed, %d removed, %d unchanged", counts["add"], counts["change"], counts["remove"], counts["keep"])
+	if counts["add"] > 0 {
+		console.Notef("if cron also runs these entries, they will run twice; keep them in a file that cron does not read")
+	}
+	if len(rows) > 0 {
+		foreground.HintNoMaster(c.Context, client, idleSchedules)
+		if err := warnUnavailableResources(c.Context, client, rows[0].Spec.Needs); err != nil {
+			return err
+		}
+	}
+	return scheduleListing(rows, time.Now()).Print(c)
+}
+
+// apply stores or deletes the step's schedule. An unchanged schedule is stored too, which updates its labels.
+func (s importStep) apply(c *cli.Context, client ops.Queue) (stored ops.Schedule, err error) {
+	if s.after == nil {
+		if err = client.DeleteSchedule(c.Context, s.name); errors.Is(err, submit.ErrNoSchedule) {
+			err = nil
+		}
+		return stored, err
+	}
+	if _, err := client.PutSchedule(c.Context, s.name, *s.after); err != nil {
+		return stored, err
+	}
+	return client.Schedule(c.Context, s.name)
 }
 
 func readCrontab(c *cli.Context, file string) ([]crontab.Entry, error) {
@@ -115,42 +201,18 @@ func readCrontab(c *cli.Context, file string) ([]crontab.Entry, error) {
 	switch {
 	case err != nil:
 		return nil, cmdline.Usagef(c, "%s:%v", file, err)
-	case len(entries) == 0 || len(entries) > task.MaxSchedules:
-		return nil, cmdline.Usagef(c, "%s has %d entries, must have from 1 to %d", file, len(entries), task.MaxSchedules)
+	case len(entries) > task.MaxSchedules:
+		return nil, cmdline.Usagef(c, "%s has %d entries, but at most %d are allowed", file, len(entries), task.MaxSchedules)
 	}
 	return entries, nil
 }
 
-var nonNameCharacters = lazyregexp.New(`[^A-Za-z0-9_]+`)
-
-// nameWord converts text to a part of a schedule's name. The result may be empty.
-func nameWord(text string) string {
-	word := nonNameCharacters().ReplaceAllString(text, "-")
-	return strings.Trim(word[:min(len(word), 24)], "-_")
-}
-
-// scheduleNames names each entry after the first word of its command that is not a variable
-// assignment. Equal names get the suffixes -2, -3 and so on.
-func scheduleNames(prefix string, entries []crontab.Entry) (names []string) {
-	taken := make(map[string]bool)
-	for _, e := range entries {
-		words := slices.DeleteFunc(strings.Fields(e.Command), envAssignment().MatchString)
-		base := prefix + "-" + cmp.Or(nameWord(filepath.Base(append(words, "")[0])), "job")
-		name := base
-		for n := 2; taken[name]; n++ {
-			name = base + "-" + strconv.Itoa(n)
-		}
-		taken[name], names = true, append(names, name)
-	}
-	return names
-}
-
 // scheduleOf converts a crontab's entry to a schedule, with the flags of the command line.
-func scheduleOf(c *cli.Context, name string, e crontab.Entry) (s task.Schedule, err error) {
+func (m crontabImport) scheduleOf(c *cli.Context, e crontab.Entry) (s task.Schedule, err error) {
 	if e.Times == "@reboot" {
 		return s, errors.New("@reboot has no equivalent in a cluster: remove the line")
 	}
-	if s, err = parseTimes(c, cronArgs{name, e.Times}, e.Env["CRON_TZ"]); err != nil {
+	if s, err = parseTimes(c, cronArgs{m.prefix + "-0", e.Times}, e.Env["CRON_TZ"]); err != nil {
 		return s, err
 	}
 	if e.Env["MAILTO"] != "" && !c.IsSet("on-failure") {
@@ -176,6 +238,7 @@ func scheduleOf(c *cli.Context, name string, e crontab.Entry) (s task.Schedule, 
 	if spec.Interpreter = cmp.Or(spec.Interpreter, env["SHELL"], "sh"); spec.Interpreter == "/bin/sh" {
 		spec.Interpreter = "sh"
 	}
+	spec = spec.WithLabels(map[string]string{prefixLabel: m.prefix, sourceLabel: m.source})
 	if err := spec.Validate(); err != nil {
 		return s, fmt.Errorf("invalid entry: %w", err)
 	}

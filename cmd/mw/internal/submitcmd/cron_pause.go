@@ -19,13 +19,13 @@ Examples:
 		Flags: append([]cli.Flag{
 			&cli.DurationFlag{Name: "for", Usage: "resume automatically after `D`", DefaultText: "wait for mw cron resume"},
 		}, cmdline.GlobalFlags()...),
-		Action: cmdline.FlagsAfterName(func(c *cli.Context) error {
+		Action: func(c *cli.Context) error {
 			length := c.Duration("for")
 			if c.IsSet("for") && length <= 0 {
 				return cmdline.Usagef(c, "--for is %s, must be greater than 0", length)
 			}
 			return updateSchedule(c, func(client ops.Queue, name string) error { return client.PauseSchedule(c.Context, name, length) })
-		}),
+		},
 	}
 }
 
@@ -34,9 +34,9 @@ func cronResumeCommand() *cli.Command {
 		Name: "resume", Usage: "resume a paused schedule", UsageText: "mw cron resume [flags] NAME",
 		Description: "Runs that fell due during the pause are skipped. See \"mw help cron\".",
 		Flags:       cmdline.GlobalFlags(),
-		Action: cmdline.FlagsAfterName(func(c *cli.Context) error {
+		Action: func(c *cli.Context) error {
 			return updateSchedule(c, func(client ops.Queue, name string) error { return client.ResumeSchedule(c.Context, name) })
-		}),
+		},
 	}
 }
 

@@ -24,7 +24,7 @@ func cronShowCommand() *cli.Command {
 		Name: "show", Usage: "show a schedule and its next run times", UsageText: "mw cron show [flags] NAME",
 		Description: "The JSON output matches \"mw cron ls\", but includes the next five run times.",
 		Flags:       cmdline.GlobalFlags(),
-		Action: cmdline.FlagsAfterName(func(c *cli.Context) error {
+		Action: func(c *cli.Context) error {
 			return withSchedule(c, func(client ops.Queue, name string) error {
 				s, err := client.Schedule(c.Context, name)
 				switch {
@@ -36,7 +36,7 @@ func cronShowCommand() *cli.Command {
 				foreground.HintNoMaster(c.Context, client, idleSchedules)
 				return showSchedule(c, s, time.Now())
 			})
-		}),
+		},
 	}
 }
 

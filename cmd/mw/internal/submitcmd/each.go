@@ -172,6 +172,7 @@ func submitEach(c *cli.Context, signals chan os.Signal, spec task.Spec, e submit
 	if err := uploadInputs(c, client, &spec, e); err != nil {
 		return err
 	}
+	identifyDirectory(c, &spec)
 	if recorder == nil {
 		return submitArray(c, client, signals, spec, e, nil)
 	}
@@ -190,10 +191,15 @@ func parseEach(c *cli.Context, argv []string) (spec task.Spec, inputs []values.I
 	if err != nil {
 		return spec, nil, cmdline.Usagef(c, "%v", err)
 	}
+	if err := checkEachFlags(c, words, inputs, cmdline.AfterDoubleDash(argv, args)); err != nil {
+		return spec, nil, err
+	}
 	words, err = parallelCommand(c, words, cmdline.AfterDoubleDash(argv, args))
 	switch {
 	case err != nil:
 		return spec, nil, err
+	case c.Bool("pty"), isFanOut(c), isTyped(c, "param"), isTyped(c, "id-only"):
+		return spec, nil, cmdline.Usagef(c, `--pty, --each, --each-from, --param and --id-only apply only to "mw submit"`)
 	case c.IsSet("handler") && len(words) > 0:
 		return spec, nil, cmdline.Usagef(c, "unexpected argument %q: a handler receives only the value", words[0])
 	case len(words) == 0 && !c.IsSet("handler"):

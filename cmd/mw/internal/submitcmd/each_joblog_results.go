@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
@@ -98,10 +99,10 @@ func (r *jobRecorder) readLog() (jobs map[int]parallel.Job, err error) {
 
 // remaining returns the elements that must still run, or nil for all of them.
 func (r *jobRecorder) remaining(logged map[int]parallel.Job, rerunFailed bool) (left []array.Range, err error) {
-	changed := 0
+	changed, commands := 0, sync.OnceValue(r.commands)
 	for position := range r.values {
 		j, found := logged[position+1]
-		if found && !r.isLogged(position, j) {
+		if found && !r.isLogged(position, j, commands) {
 			found, changed = false, changed+1
 		}
 		if !found || rerunFailed && !j.Succeeded() {
@@ -125,11 +126,20 @@ func (r *jobRecorder) remaining(logged map[int]parallel.Job, rerunFailed bool) (
 }
 
 // isLogged reports whether a line of the log belongs to the element. The command may have been corrected
-// since, so it is enough that the line contains the element's values.
-func (r *jobRecorder) isLogged(position int, j parallel.Job) bool {
+// since, so it is enough that the line contains the element's values, unless it is another element's command.
+func (r *jobRecorder) isLogged(position int, j parallel.Job, commands func() map[string]bool) bool {
 	_, row, _ := array.Columns(r.values[position])
 	isAbsent := func(value string) bool { return array.Blank(j.Command, []string{value}) == j.Command }
-	return parallel.SameCommand(j.Command, r.command(position)) || !slices.ContainsFunc(row, isAbsent)
+	return parallel.SameCommand(j.Command, r.command(position)) || !slices.ContainsFunc(row, isAbsent) && !commands()[j.Command]
+}
+
+// commands returns the set of all elements' commands.
+func (r *jobRecorder) commands() map[string]bool {
+	all := make(map[string]bool)
+	for position := range r.values {
+		all[r.command(position)] = true
+	}
+	return all
 }
 
 // verdict returns an error if the log has failures that were not run again.

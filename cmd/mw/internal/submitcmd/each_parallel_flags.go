@@ -121,10 +121,14 @@ func isOptionalVariable(c *cli.Context, name string) bool {
 
 // needsShell reports whether several words make sense only as parts of one shell line.
 func needsShell(words []string) bool {
-	_, err := os.Stat(words[0])
-	isLine := err != nil && strings.ContainsAny(words[0], " \t\n")
 	// A lone semicolon is more likely an argument of "find -exec".
-	return isLine || !slices.Contains(words, ";") && slices.ContainsFunc(words[1:], isShellOperator)
+	return isCommandLine(words[0]) || !slices.Contains(words, ";") && slices.ContainsFunc(words[1:], isShellOperator)
+}
+
+// isCommandLine reports whether a word is a quoted command line rather than the name of a program.
+func isCommandLine(word string) bool {
+	_, err := os.Stat(word)
+	return err != nil && strings.ContainsAny(word, " \t\n")
 }
 
 // readShape parses the flags that reshape the input values.

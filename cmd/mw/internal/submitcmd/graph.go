@@ -30,7 +30,7 @@ Examples:
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "format", Value: "mermaid", Usage: "print the graph as `FORMAT`: mermaid or dot"},
 		}, cmdline.ServiceFlags()...),
-		Action: cmdline.FlagsAfterName(func(c *cli.Context) error {
+		Action: func(c *cli.Context) error {
 			render := map[string]func(workflow.Graph) string{"mermaid": workflow.Graph.Mermaid, "dot": workflow.Graph.DOT}[c.String("format")]
 			switch {
 			case render == nil:
@@ -43,7 +43,7 @@ Examples:
 				_, err = io.WriteString(c.App.Writer, render(g))
 			}
 			return err
-		}),
+		},
 	}
 }
 

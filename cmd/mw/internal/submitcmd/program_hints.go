@@ -7,20 +7,23 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/dirid"
 	"github.com/mwqueue/mw/internal/lazyregexp"
+	"github.com/mwqueue/mw/internal/shellsyntax"
 	"github.com/mwqueue/mw/task"
+	"github.com/urfave/cli/v2"
 )
 
 // envAssignment matches a single shell variable assignment, such as LR=1.
 var envAssignment = lazyregexp.New(`^[A-Za-z_]\w*=[\w./:=,@%+-]*$`)
 
-// programOf returns the first word of the spec's command, or "" if the spec has no command.
+// programOf returns the first program of the spec's command, or "" if the spec has no command.
 func programOf(spec task.Spec) string {
 	if len(spec.Argv) > 0 {
 		return spec.Argv[0]
 	}
-	for word := range strings.FieldsSeq(spec.Shell) {
-		return word
+	if calls := shellsyntax.Calls(spec.Shell); len(calls) > 0 {
+		return calls[0][0]
 	}
 	return ""
 }
@@ -34,6 +37,29 @@ func hintLocalProgram(spec task.Spec) {
 	}
 	if info, err := os.Stat(program); err == nil && info.Mode().IsRegular() {
 		console.Notef("hint: the command will run in an empty scratch directory, but %s is in the current directory; add --here", console.Abbreviate(program, 60))
+	}
+}
+
+// identifyDirectory makes workers warn if they do not share a working directory that was derived from
+// the current directory. A path that the user typed refers to the worker's own file system.
+func identifyDirectory(c *cli.Context, spec *task.Spec) {
+	if spec.Dir != "" && spec.Handler == "" && !c.IsSet("dir") && !filepath.IsAbs(c.String("workdir")) {
+		spec.DirID = dirid.Of(spec.Dir)
+	}
+}
+
+// valuePlaceholder matches the placeholders for a whole value.
+var valuePlaceholder = lazyregexp.New(`\{(\.|/|//|/\.)?\}`)
+
+// warnUnreplacedPlaceholders warns about placeholders outside of an array's command.
+func warnUnreplacedPlaceholders(c *cli.Context) {
+	for _, flag := range []string{"on-success", "on-failure", "dir"} {
+		if found := valuePlaceholder().FindString(c.String(flag)); found != "" {
+			noteOnce("warning: %s is not replaced in --%s, which applies to the whole array", found, flag)
+		}
+	}
+	if found := valuePlaceholder().FindString(strings.Join(c.StringSlice("env"), " ")); found != "" {
+		noteOnce("warning: %s is not replaced in --env; assign the variable in the command line, as in 'NAME={} PROGRAM'", found)
 	}
 }
 

@@ -188,6 +188,7 @@ func submitTask(c *cli.Context) error {
 	if err := uploadInputs(c, client, &spec, numbers); err != nil {
 		return err
 	}
+	identifyDirectory(c, &spec)
 	if c.Bool("pty") {
 		return submitInteractive(c, client, signals, spec)
 	}
@@ -203,7 +204,9 @@ func submitTask(c *cli.Context) error {
 	}
 	canceller := &foreground.Canceller{Client: client, FetchDir: c.String("fetch")}
 	if c.IsSet("unique") {
-		canceller.Task, canceller.Joined, err = submitUnique(ctx, client, spec)
+		canceller.Task, canceller.Joined, err = submitUnique(ctx, client, spec, func() (ops.Ref, error) {
+			return foreground.Submit(ctx, client, spec)
+		})
 	} else {
 		canceller.Task, err = foreground.Submit(ctx, client, spec)
 	}
@@ -215,6 +218,11 @@ func submitTask(c *cli.Context) error {
 			noteStart(spec)
 		}
 		return foreground.Detach(c, canceller.Task)
+	}
+	if canceller.Joined && !spec.AwaitsItems() {
+		if a, err := client.Select(ctx, canceller.Task.ID); err == nil {
+			return attachArray(c, client, signals, a, true, nil)
+		}
 	}
 	if spec.AwaitsItems() {
 		signal.Stop(signals) // The first signal cancels ctx; the second kills the process.
@@ -331,6 +339,9 @@ func parseSpecArgs(c *cli.Context, argv, args []string) (task.Spec, error) {
 		return spec, err
 	}
 	warnUnsentVariables(c, spec)
+	if !utf8.ValidString(spec.Shell) && (isEach(c) || isFanOut(c)) { // The escaped line would run the values as code.
+		return spec, cmdline.Usagef(c, "the command line is not valid UTF-8: write other bytes as $'\\xe9'")
+	}
 	escapeInvalidUTF8(&spec)
 	if err := spec.Validate(); err != nil {
 		return spec, cmdline.Usagef(c, "%v", err)
@@ -389,8 +400,8 @@ func readProgram(c *cli.Context, spec *task.Spec, args []string) (err error) {
 	if slices.Contains(args, ":::") {
 		return usage(cmdline.CommandName(c)+" does not expand :::", `"mw each" runs a command once per value`)
 	}
-	if i := slices.IndexFunc(args, isUnsafeToIgnore); i > 0 {
-		return usage(fmt.Sprintf("%s follows the program", console.Abbreviate(args[i], 60)), "put mw's flags before the program; to pass this flag to the program, put -- before the program")
+	if err := checkProgramFlags(args); err != nil {
+		return err
 	}
 	remedy := "--"
 	spec.Argv = args
@@ -402,13 +413,6 @@ func readProgram(c *cli.Context, spec *task.Spec, args []string) (err error) {
 	}
 	cmdline.WarnMisplacedFlagWith(c, args, remedy)
 	return err
-}
-
-// isUnsafeToIgnore reports whether a program's argument is a flag that decides whether mw submits,
-// or to which cluster. A warning about such a flag would come too late.
-func isUnsafeToIgnore(arg string) bool {
-	name, _, _ := strings.Cut(arg, "=")
-	return name == "--dry-run" || name == "--servers" || name == "--access"
 }
 
 // checkFollowedFile detects "mw submit -f etl.yaml", where -f was meant as --file. It returns a
@@ -431,15 +435,15 @@ func checkFollowedFile(c *cli.Context) error {
 	return nil
 }
 
-// submitUnique implements --unique on top of [foreground.Submit]. If an unfinished task has the
+// submitUnique implements --unique on top of the send function. If an unfinished task has the
 // same idempotency key, submitUnique prints a notice and returns that task, even if its command
 // differs. The joined result is then true.
 //
 // The error is a [submit.KeyUsedError] if a finished task still holds the key, which happens if
 // that task was submitted with --key.
-func submitUnique(ctx context.Context, client ops.Queue, spec task.Spec) (ref ops.Ref, joined bool, err error) {
+func submitUnique(ctx context.Context, client ops.Queue, spec task.Spec, send func() (ops.Ref, error)) (ref ops.Ref, joined bool, err error) {
 	for ended := task.ID(""); ; {
-		ref, err := foreground.Submit(ctx, client, spec)
+		ref, err := send()
 		if unknown, ok := errors.AsType[*submit.UnknownError](err); ok && unknown.Repeatable() {
 			return ops.Ref{}, false, cmdline.WithHint(err, "repeat the command; if the task was submitted and has not finished, no duplicate is created")
 		}

@@ -74,14 +74,16 @@ func applyArray(c *cli.Context, spec *task.Spec, a task.Array, columns []string)
 	if a.MaxFails = cmp.Or(a.MaxFails, c.Int("max-fails")); a.MaxFails < 0 {
 		return cmdline.Usagef(c, "--max-fails is %d, must be at least 1", a.MaxFails)
 	}
-	switch {
+	spec.Array = &a
+	switch err = spec.Validate(); {
+	case err != nil: // An unsupported shell explains more than a syntax error.
 	case spec.Handler != "": // A handler has no placeholders; without a payload, it receives the element's value.
 	case len(spec.Argv) > 0:
 		spec.Argv, err = values.FitArgv(spec.Argv, columns)
 	default:
 		spec.Shell, err = values.FitShell(spec.Shell, columns)
 	}
-	spec.Array = &a
+	warnUnreplacedPlaceholders(c)
 	if err == nil {
 		err = spec.Validate()
 	}
@@ -94,7 +96,18 @@ func applyArray(c *cli.Context, spec *task.Spec, a task.Array, columns []string)
 // submitArray submits a job array and, unless --detach is given, waits for it in the foreground. A
 // signal during submission cancels c.Context; a later signal cancels the array.
 func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec task.Spec, e submit.Elements, record foreground.Recorder) error {
-	a, err := client.SubmitArray(c.Context, spec, e)
+	var a ops.Selection
+	send := func() (_ ops.Ref, err error) {
+		a, err = client.SubmitArray(c.Context, spec, e)
+		return a.Ref, err
+	}
+	var ref ops.Ref
+	var err error
+	if c.IsSet("unique") {
+		ref, _, err = submitUnique(c.Context, client, spec, send)
+	} else {
+		ref, err = send()
+	}
 	switch {
 	case err != nil && a.ID != "":
 		return cmdline.WithHint(err, "the array was only partly submitted and will not run; cancel it with \"mw cancel %s\"", a.ID)
@@ -102,18 +115,45 @@ func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec 
 		return cmdline.WithHint(err, `check "mw ps" to see whether the array was submitted; it will not run unless all its values were stored`)
 	case err != nil:
 		return err
+	case ref.ID != a.ID:
+		return joinOther(c, client, signals, ref, record != nil)
 	case c.Bool("detach"):
 		if !a.Joined {
 			noteStart(spec)
 		}
 		return foreground.Detach(c, a.Ref)
 	}
-	if a.Joined && spec.Key != "" { // A reused child task has its own notice.
+	if a.Joined && spec.Key != "" && !c.IsSet("unique") { // A reused child task and --unique have their own notices.
 		console.Notef("%s with this key already exists; nothing new was submitted", a.ID)
 	}
-	p := &foreground.ElementPrinter{Client: client, Elements: a, Ordered: c.Bool("ordered"), Tag: c.Bool("tag"), ShowValues: len(spec.Array.Values) > 0, Record: record}
+	return attachArray(c, client, signals, a, a.Joined && spec.Unique, record)
+}
+
+// joinOther waits for an existing task that --unique has matched, although its command or its values differ.
+// The task need not be an array.
+func joinOther(c *cli.Context, client ops.Queue, signals chan os.Signal, ref ops.Ref, hasRecorder bool) error {
+	if c.Bool("detach") {
+		return foreground.Detach(c, ref)
+	}
+	if hasRecorder {
+		console.Notef("warning: --joblog and --results record nothing, because the elements of %s differ", ref.ID)
+	}
+	a, err := client.Select(c.Context, ref.ID)
+	if errors.Is(err, submit.ErrNoArray) {
+		canceller := &foreground.Canceller{Client: client, FetchDir: c.String("fetch"), Task: ref, Joined: true}
+		return foreground.Attach(context.WithoutCancel(c.Context), signals, canceller, false)
+	}
+	if err != nil {
+		return err
+	}
+	return attachArray(c, client, signals, a, true, nil)
+}
+
+// attachArray waits for an array in the foreground. A signal does not cancel an array that was joined.
+func attachArray(c *cli.Context, client ops.Queue, signals chan os.Signal, a ops.Selection, joined bool, record foreground.Recorder) error {
+	p := &foreground.ElementPrinter{Client: client, Elements: a, Ordered: c.Bool("ordered"), Tag: c.Bool("tag"), ShowValues: len(a.Shape.Values) > 0, Record: record}
 	began := time.Now()
-	canceller := &foreground.Canceller{Client: client, FetchDir: c.String("fetch"), Task: a.Ref, Joined: a.Joined && spec.Unique}
+	canceller := &foreground.Canceller{Client: client, FetchDir: c.String("fetch"), Task: a.Ref, Joined: joined}
 	return foreground.AttachWith(context.WithoutCancel(c.Context), signals, canceller, true, func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error) {
 		p.Stdout, p.Stderr = stdout, stderr
 		hide := console.ShowProgress(ctx, func(ctx context.Context) (console.Progress, error) { return foreground.ArrayProgress(ctx, client, a) })

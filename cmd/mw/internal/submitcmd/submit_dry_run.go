@@ -12,6 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/internal/lazyregexp"
+	"github.com/mwqueue/mw/internal/shellsyntax"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -123,7 +124,8 @@ func printCommands(to io.Writer, spec task.Spec, blocks [][]byte, chosen []array
 }
 
 // shellLine formats an element's command as a user would type it. Values are inlined in place of
-// the variables that [array.Fill] inserts.
+// the variables that [array.Fill] inserts. Where that could change the meaning, as in a here-document,
+// the line starts by assigning the variables instead.
 func shellLine(one task.Spec) string {
 	switch {
 	case one.Handler != "":
@@ -139,7 +141,17 @@ func shellLine(one task.Spec) string {
 		}
 		return strings.Join(words, " ")
 	}
-	return valueVariable().ReplaceAllStringFunc(one.Shell, func(found string) string {
+	if shellsyntax.IsIntricate(valueVariable().Split(one.Shell, -1)) {
+		var assignments []string
+		for _, found := range valueVariable().FindAllStringSubmatch(one.Shell, -1) {
+			assignments = append(assignments, found[1]+"="+shellQuote(one.Env[found[1]]))
+		}
+		return strings.Join(assignments, " ") + "; " + one.Shell
+	}
+	return quotedVariable().ReplaceAllStringFunc(one.Shell, func(found string) string {
+		if found[0] == '\\' {
+			return found
+		}
 		value := one.Env[strings.Trim(found, `"${}`)]
 		if strings.HasPrefix(found, `"`) {
 			return shellQuote(value)
@@ -148,4 +160,9 @@ func shellLine(one task.Spec) string {
 	})
 }
 
-var valueVariable = lazyregexp.New(`"\$\{MW_ARG_\d+\}"|\$\{MW_ARG_\d+\}`)
+var (
+	valueVariable = lazyregexp.New(`\$\{(MW_ARG_\d+)\}`)
+
+	// quotedVariable matches a value's variable with its own quotes, if any, or an escaped character.
+	quotedVariable = lazyregexp.New(`\\.|"\$\{MW_ARG_\d+\}"|\$\{MW_ARG_\d+\}`)
+)

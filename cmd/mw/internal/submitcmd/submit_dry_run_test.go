@@ -17,6 +17,9 @@ func TestDryRunPrintsWhatRuns(t *testing.T) {
 		{Shell: `printf %s {}`},
 		{Shell: `printf %s "x {} y"{}`},
 		{Shell: `printf %s 'x {}'"{}{}"`},
+		{Shell: `printf %s "\"{}"`},
+		{Shell: "cat <<'EOF'\n\"{}\" $x\nEOF"},
+		{Shell: "printf %s \"`printf %s {}`\""},
 		{Argv: []string{"printf", "%s", "{}", "x {}", ""}},
 		{Argv: []string{"printf", "%s"}, Shell: ""},
 	} {

@@ -64,6 +64,9 @@ func submitFile(c *cli.Context) error {
 	if err := w.uploadInputs(c, client); err != nil {
 		return err
 	}
+	for i, t := range w.tasks {
+		identifyDirectory(t.flags, &w.spec.Workflow.Plan[i].Spec)
+	}
 	if c.Bool("id-only") { // An older master cannot provide an ID.
 		w.spec = w.spec.WithRequires()
 	}

@@ -43,9 +43,6 @@ Examples:
 			&cli.IntFlag{Name: "attempt", Usage: "use the files of attempt `N`", DefaultText: "the last attempt that has files"},
 		}, cmdline.GlobalFlags()...),
 		Action: func(c *cli.Context) error {
-			if args := cmdline.FlagsFirst(c); args != nil {
-				return c.Command.Run(c.Lineage()[1], args...)
-			}
 			if n := c.Int("attempt"); n < 1 && c.IsSet("attempt") {
 				return cmdline.Usagef(c, "--attempt is %d, must be at least 1", n)
 			}

@@ -1,0 +1,5 @@
+//go:build !linux && !darwin
+
+package dirid
+
+func kindOf(string) kind { return unknown }
