@@ -1,10 +1,12 @@
 import asyncio
 import concurrent.futures
+import itertools
+import sys
 import threading
 
 import pytest
 import tasks
-from support import PATIENCE, eventually, is_dead, started
+from support import PATIENCE, REPOSITORY, eventually, is_dead, run, started
 
 import mwqueue as mw
 
@@ -37,13 +39,70 @@ def test_exceptions_keep_their_type(anywhere):
         assert "cannot encode the result" in str(pool.submit(lambda: threading.Lock()).exception())
 
 
-def test_cancel_stops_a_running_call(cluster, tmp_path):
-    with mw.Executor() as pool:
+def test_only_ctrl_c_stops_a_running_call(cluster, tmp_path):
+    with pytest.raises(KeyboardInterrupt), mw.Executor() as pool:
         future = pool.submit(tasks.block, tmp_path)
         pid = started(tmp_path)
-        assert future.cancel() and future.cancelled()
-        assert concurrent.futures.wait([future], 0).done == {future}
+        assert not future.cancel() and future.running()
+        raise KeyboardInterrupt
+    assert future.cancelled()
     eventually(lambda: is_dead(pid))
+
+
+def test_cancel_a_waiting_call(cluster, queue):
+    with mw.Executor(queue=queue) as pool:
+        future = pool.submit(abs, 1)
+        (task,) = eventually(lambda: cluster.request("GET", f"/v1/tasks?queue={queue}")["tasks"])
+        assert not future.running() and future.cancel()
+        assert concurrent.futures.wait([future], 0).done == {future}
+    assert cluster.attach(task["id"]).status().state == "cancelled"
+
+
+def test_cancel_futures_spares_running_calls(mw_worker, queue, tmp_path):
+    mw_worker("tasks", "-q", queue, "-c1", "--allow-pickle")
+    with mw.Executor(queue=queue) as pool:
+        list(pool.map(abs, range(50)))  # Short tasks make the worker prefetch.
+        running = pool.submit(tasks.block, tmp_path)
+        started(tmp_path)
+        pending = [pool.submit((tmp_path / f"ran-{n}").touch) for n in range(5)]
+        pending[-1].submitted.result()
+        pool.shutdown(wait=False, cancel_futures=True)
+        concurrent.futures.wait(pending, 30)
+        (tmp_path / "go").touch()
+    assert running.result(0) == 1
+    assert all(future.cancelled() for future in pending) and not list(tmp_path.glob("ran-*"))
+
+
+def test_cancellation_that_races_with_the_calls_is_truthful(cluster, tmp_path):
+    with mw.Executor() as pool:
+        futures = {str(n): pool.submit((tmp_path / str(n)).touch) for n in range(300)}
+        futures["0"].result()
+        pool.shutdown(cancel_futures=True)
+    ran = {name for name, future in futures.items() if not future.cancelled() and future.result(0) is None}
+    assert ran == {path.name for path in tmp_path.iterdir()}
+
+
+@pytest.mark.parametrize(("limit", "ending"), [(None, "pool.shutdown(wait=False)"), (2, "del pool")])
+def test_calls_survive_the_end_of_the_program(cluster, monkeypatch, limit, ending):
+    monkeypatch.setenv("PYTHONPATH", str(REPOSITORY / "python/src"))
+    program = f"""
+import mwqueue, os
+pool = mwqueue.Executor({limit})
+for n in range(9): pool.submit(abs, n).add_done_callback(lambda future: os.write(1, b"%d" % future.result()))
+{ending}"""
+    assert sorted(run(sys.executable, "-c", program)) == list("012345678")
+
+
+def test_max_workers_and_buffersize(cluster, queue, tmp_path):
+    with mw.Executor(max_workers=1, name=queue) as pool:
+        pool.submit(tasks.block, tmp_path)
+        cancelled, endless = pool.submit(abs, 1), pool.map(abs, itertools.count(), buffersize=2)
+        started(tmp_path)
+        stored, was_cancelled = cluster.request("GET", f"/v1/tasks?name={queue}")["tasks"], cancelled.cancel()
+        (tmp_path / "go").touch()
+        assert (len(stored), was_cancelled, list(itertools.islice(endless, 4))) == (1, True, [0, 1, 2, 3])
+    with pytest.raises(ValueError, match="max_workers"):
+        mw.Executor(0)
 
 
 def test_map_timeout_cancels_the_tasks(cluster, queue):

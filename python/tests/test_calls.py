@@ -1,0 +1,162 @@
+"""Declared classes, changed signatures, fan-out items and hooks before submit."""
+
+import itertools
+import json
+from collections import UserDict
+from dataclasses import dataclass, make_dataclass
+from datetime import date
+
+import pydantic
+import pytest
+import tasks
+from support import PATIENCE, eventually
+
+import mwqueue as mw
+from mwqueue import _submit_hooks
+
+numbers = itertools.count()
+
+
+@dataclass
+class Base:
+    count: int
+
+
+class Derived(Base):
+    pass
+
+
+class Model(pydantic.BaseModel):
+    day: date
+    base: Base | None = None
+
+
+def task(function, **options):
+    return mw.task(handler=f"calls-{next(numbers)}", **options)(function)
+
+
+def deliver(call, function):
+    """Run a prepared call with another version of its function."""
+    return mw.default_client().call(task(function).handler, call._request["run"]).result()
+
+
+def test_only_declared_classes_are_constructed(mw_inline):
+    @task
+    def declared(value: list[Model]):
+        return value
+
+    assert declared.submit(Base(1)).result() == Base(1)
+    with pytest.raises(TypeError, match="Derived is not declared"):
+        declared.submit(Derived(1))
+    with pytest.raises(mw.TaskFailed, match="Base is not declared"):
+        deliver(declared.prepare(Base(1)), lambda value: None)
+    for result in Base(1), UserDict():
+        with pytest.raises(mw.ResultError, match="register_type"):
+            task(lambda results=(result,): results[0]).submit().result()
+    flow = mw.Workflow()
+    with pytest.raises(TypeError, match=r"contains the class tasks\.Point"):
+        flow.add(tasks.echo, flow.add(tasks.shift, tasks.Point(1, date.min)).output)
+
+
+def test_values_that_cannot_arrive_intact_are_refused():
+    circular = []
+    circular.append(circular)
+    for value in circular, "\ud83d\ude00", UserDict(), iter([]), Base:
+        with pytest.raises((TypeError, ValueError)):
+            tasks.echo.prepare(value)
+
+
+def test_plain_json_becomes_a_model(mw_inline):
+    @task
+    def same(model: Model) -> Model:
+        assert model.day == date.min
+        return model
+
+    assert mw_inline.call(same.handler, {"day": "0001-01-01"}).result() == {"day": "0001-01-01", "base": None}
+
+
+def test_renamed_parameter_and_unknown_version(mw_inline):
+    assert deliver(tasks.echo.prepare("Ada"), lambda name: name) == "Ada"
+    with pytest.raises(mw.TaskFailed, match="IncompatibleCall"):
+        deliver(tasks.echo.prepare(value="Ada"), lambda name: name)
+    with pytest.raises(mw.TaskFailed, match="upgrade mwqueue"):
+        mw_inline.call("tasks.echo", {"value": 1, "$has_results": {"mwqueue": 2}}).result()
+
+
+def test_dataclass_with_a_new_field(mw_inline):
+    old, new = make_dataclass("Row", ["a"]), make_dataclass("Row", ["a", ("b", int, 2)])
+
+    def before(row: old):
+        return vars(row)
+
+    def after(row: new):
+        return vars(row)
+
+    assert deliver(task(before).prepare(old(1)), after) == {"a": 1, "b": 2}
+    with pytest.raises(mw.TaskFailed, match="has no field 'b'"):
+        deliver(task(after).prepare(new(1, 3)), before)
+
+
+def test_call_waits_for_a_worker_that_can_bind_it(mw_worker, queue, tmp_path, monkeypatch):
+    mail = task(lambda to, locale="en": None, queue=queue, retries=1000, backoff=0.2)
+    for module, function in ("old", "lambda to: to"), ("new", "lambda to, locale='en': locale"):
+        (tmp_path / f"{module}.py").write_text(
+            f"import mwqueue\nmwqueue.task(handler={mail.handler!r}, retry_on=())({function})"
+        )
+    monkeypatch.chdir(tmp_path)
+    old, handle = mw_worker("old", "-q", queue, "-c1"), mail.submit("ada", locale="fr")
+    eventually(lambda: handle.status().attempts)
+    old.stop()
+    mw_worker("new", "-q", queue, "-c1")
+    assert handle.result(PATIENCE) == "fr"
+
+
+def test_fan_out_items(anywhere):
+    flow, rows = mw.Workflow(), [{"value": 1}, {"other": 2}, None]
+    whole = flow.map(tasks.echo, flow.add(tasks.echo, rows).output)
+    by_name = flow.map(tasks.add, flow.add(tasks.echo, [{"a": 1, "b": 2}]).output)
+    run = flow.submit()
+    assert (run[whole].result(), run[by_name].result()) == (rows, [3])
+
+
+def test_other_languages_read_plain_json(cluster):
+    def stored(handle):
+        return json.loads(cluster.attach_command(handle.id).result())
+
+    point = {"x": 1, "day": "0001-01-01"}
+    handle = tasks.shift.submit(tasks.Point(1, date.min), 0)
+    assert (handle.status().details["spec"]["payload"]["point"], stored(handle)) == (point, [point])
+    assert stored(cluster.call("tasks.shift", {"point": point, "steps": [0]})) == [point]
+    flow = mw.Workflow()
+    step = flow.add(tasks.echo, (1, 2))
+    flow.command("true", after=step)
+    assert stored(flow.submit()[step]) == [1, 2]
+
+
+def test_key_ignores_how_arguments_are_passed(anywhere, queue):
+    once = tasks.add.options(key=queue)
+    assert once.submit(1, 2).id == once.submit(b=2, a=1).id
+
+
+def test_before_submit(anywhere, queue, monkeypatch, request):
+    monkeypatch.setattr(_submit_hooks, "hooks", [])
+    traces = itertools.count()
+
+    @mw.before_submit
+    def trace(pending):
+        if (pending.handler, pending.payload) == ("tasks.add", {"a": 1}):
+            raise PermissionError
+        pending.labels["trace"] = str(next(traces))
+
+    once = tasks.labels.options(key=queue, labels={"own": "a"})
+    assert once.submit().result() == once.submit().result() == {"own": "a", "trace": "0"}
+    flow = mw.Workflow(key=queue + "/flow")
+    step = flow.add(tasks.labels)
+    run = flow.submit()
+    assert run[step].result() == {"trace": "2"}
+    if request.node.callspec.id == "cluster":  # The inline mode ignores the key of a workflow.
+        assert flow.submit().id == run.id
+    with pytest.raises(mw.KeyUsed):
+        once.options(labels={"own": "b"}).submit()
+    with pytest.raises(PermissionError):
+        tasks.add.submit(1)
