@@ -126,6 +126,7 @@ var sentinels = []struct {
 
 	{"no_store", http.StatusConflict, blobstore.ErrNoStore},
 	{"store_refused", http.StatusConflict, blobstore.ErrRefused},
+	{"collection_suspended", http.StatusConflict, blobstore.ErrSuspended},
 	{"over_budget", http.StatusInsufficientStorage, blobstore.ErrOverBudget},
 	{"no_blob", http.StatusNotFound, blob.ErrNotFound},
 	{"hash_mismatch", http.StatusUnprocessableEntity, blob.ErrMismatch},

@@ -23,6 +23,14 @@ var (
 		Name: "collectGarbage", Method: "POST", Path: "/v1/store/gc", Role: auth.Admin,
 		Summary: "Delete the blobs that nothing refers to, and then send the usage",
 	}
+	AdoptStore = Stream[None, None, ops.StoreInfo]{
+		Name: "adoptStore", Method: "POST", Path: "/v1/store/adopt", Role: auth.Admin,
+		Summary: "Let this cluster delete blobs after a restore, and then send the usage",
+	}
+	VerifyStore = Stream[None, blobstore.Fault, blobstore.Verified]{
+		Name: "verifyStore", Method: "POST", Path: "/v1/store/verify", Role: auth.Admin,
+		Summary: "Read all referenced blobs, and list those that are missing or damaged",
+	}
 	PinInput = Call[Body[Pin], Pinned]{
 		Name: "pinInput", Method: "POST", Path: "/v1/inputs/pins", Role: auth.User,
 		Summary: "Protect an input from garbage collection for an hour",

@@ -120,6 +120,23 @@ func (d *Dir) write(key string, r io.Reader) error {
 	return err
 }
 
+// Overwrite replaces an object with data of the same size. It is not atomic, but most file systems
+// need no free space for it.
+func (d *Dir) Overwrite(key string, data []byte) error {
+	f, err := os.OpenFile(d.path(key), os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if info, err := f.Stat(); err != nil || info.Size() != int64(len(data)) {
+		return cmp.Or(err, fmt.Errorf("%s has another size", key))
+	}
+	if _, err := f.Write(data); err != nil {
+		return err
+	}
+	return f.Sync()
+}
+
 func syncDir(dir string) error {
 	f, err := os.Open(dir)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/attempts"
@@ -15,6 +16,19 @@ const tasksDir = "tasks"
 
 // TaskNamespace returns the namespace of a task's artifacts. See [attempts.TreeID].
 func TaskNamespace(tree string, id task.ID) string { return tasksDir + "/" + tree + "/" + string(id) }
+
+// artifactNamespace returns the namespace of the task that a key belongs to, or "".
+func artifactNamespace(key string) string {
+	if parts := strings.SplitN(key, "/", 4); len(parts) == 4 && parts[0] == tasksDir {
+		return strings.Join(parts[:3], "/")
+	}
+	return ""
+}
+
+// taskOf returns the number of a namespace's task, if the task is in the given tree.
+func taskOf(namespace, tree string) (task.Seq, bool) {
+	return task.ParseSequential(TaskNamespace(tree, task.IDPrefix), namespace)
+}
 
 // Namespace returns the namespace of a task's artifacts in the cluster's current tree.
 func (c *Client) Namespace(ctx context.Context, id task.ID) (namespace string, err error) {

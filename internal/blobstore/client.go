@@ -196,9 +196,13 @@ func (c *Client) currentRoute(ctx context.Context) (*route, error) {
 	}
 	r := &route{root: root}
 	var directErr error
-	if r.Backend, directErr = openBackend(ctx, root, false); directErr != nil {
+	if r.Backend, directErr = openBackend(ctx, root, false); directErr == nil && !root.isS3() {
+		r.expires = time.Now().Add(recheckInterval)
+		directErr = c.withSession(ctx, func(s *coordinator.Session) error { return checkCurrent(ctx, s, root, r.Backend) })
+	}
+	if directErr != nil {
 		err = c.withSession(ctx, func(s *coordinator.Session) error { return c.routeThroughMaster(ctx, s, r) })
-		if err != nil && root.isS3() && OpenS3 != nil {
+		if err != nil && (root.isS3() && OpenS3 != nil || errors.Is(directErr, errOutdated)) {
 			return nil, blob.Unavailable(fmt.Errorf("%s; direct access: %s", blob.Detail(err), blob.Detail(directErr)))
 		}
 		if err != nil {

@@ -91,7 +91,7 @@ func (m *Memory) Delete(ctx context.Context, key string) error {
 func (m *Memory) Keys() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(m.objects)), func(key string) bool { return key == blob.Marker })
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(m.objects)), func(key string) bool { return !blob.RefOf(key).Valid() })
 }
 
 // SessionTimeout is long, because heartbeats dominate the cost of hours of virtual time.

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"path"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -23,7 +22,8 @@ import (
 
 // A collector deletes the blobs that nothing refers to. See the package documentation.
 type collector struct {
-	s *coordinator.Session
+	s        *coordinator.Session
+	claimant *claimant
 
 	// The inputs of a spec never change, so each spec is read only once.
 	tree    string
@@ -31,23 +31,30 @@ type collector struct {
 	roots   map[task.Seq][]Root
 }
 
+func newCollector(s *coordinator.Session) *collector {
+	return &collector{s: s, claimant: newClaimant(s)}
+}
+
 var errBusy = errors.New("another master is collecting garbage")
 
 // runIfDue collects garbage and publishes the usage. Unless force is true or a client has requested
 // a collection, it does nothing if another master has collected recently.
 func (c *collector) runIfDue(ctx context.Context, store *openStore, force bool) error {
-	lock, err := c.createEphemeral(ctx, collectorPath)
+	lock, err := createEphemeral(ctx, c.s, collectorPath)
 	if err != nil {
 		return err
 	}
-	defer c.deleteEphemeral(ctx, collectorPath)
+	defer deleteEphemeral(ctx, c.s, collectorPath)
 	data, _, err := c.s.Get(ctx, Path)
 	before := parseSettings(data)
 	if err != nil || before.root() != store.root || !force && before.Collect <= before.Collected && lock.Ctime.Sub(before.Measured) < collectInterval/2 {
 		return err
 	}
 	uploaded, _, _ := readUploaded(ctx, c.s) // after an error, uploads count twice until the next collection
-	usage, failure := c.collect(ctx, store.Backend, lock.Ctime)
+	usage, failure := c.collect(ctx, store, lock.Ctime)
+	if errors.Is(failure, errOutdated) { // this master is about to stop serving, and another may have the store
+		return errBusy
+	}
 	_, err = update(ctx, c.s, func(s *Settings) bool {
 		if failure != nil {
 			s.Error = failure.Error()
@@ -60,42 +67,17 @@ func (c *collector) runIfDue(ctx context.Context, store *openStore, force bool) 
 	return errors.Join(failure, err)
 }
 
-// createEphemeral creates a znode that only one session can have, and returns its stat.
-func (c *collector) createEphemeral(ctx context.Context, path string) (coordinator.Stat, error) {
-	for {
-		_, err := c.s.Create(ctx, path, nil, coordinator.Ephemeral)
-		if errors.Is(err, coordinator.ErrUnknownOutcome) {
-			continue
-		}
-		if err != nil && !errors.Is(err, coordinator.ErrNodeExists) {
-			return coordinator.Stat{}, err
-		}
-		stat, _, err := c.s.Exists(ctx, path)
-		if err == nil && stat.EphemeralOwner != c.s.ID() {
-			err = errBusy
-		}
-		return stat, err
-	}
-}
-
-// deleteEphemeral retries until the znode or the session is gone, because others wait for the znode.
-func (c *collector) deleteEphemeral(ctx context.Context, path string) {
-	for pause := (coordinator.Backoff{}); ctx.Err() == nil; _ = pause.Wait(ctx) {
-		if c.s.Sync(ctx, path) != nil {
-			continue
-		}
-		stat, _, err := c.s.Exists(ctx, path)
-		if err == nil && (stat.EphemeralOwner != c.s.ID() || c.s.Delete(ctx, path, coordinator.AnyVersion) == nil) {
-			return
-		}
-	}
-}
-
 // A collection is the state of one garbage collection.
 type collection struct {
 	*collector
 	store blob.Store
 	usage Usage
+
+	opened    *openStore
+	claim     claim
+	inspected time.Time // when the claim was last compared with the store
+
+	sizes map[string]int64 // of all inputs, and of all namespaces of artifacts
 
 	// These fields hold the candidates for deletion. Marking removes entries.
 	inputs     map[string]int64 // sizes by key
@@ -103,32 +85,62 @@ type collection struct {
 
 	expanded map[string]bool // the keys of the manifests whose files are marked
 	pins     map[string]Root // by name
+
+	expiredPins []Root
+	incomplete  map[string]bool // the namespaces of inputs in which a spec's manifest is missing or malformed
 }
 
 // collect deletes garbage, given the time on ZooKeeper's clock. The caller must hold collectorPath.
-func (c *collector) collect(ctx context.Context, backend blob.Backend, now time.Time) (Usage, error) {
-	if dir, ok := backend.(*blob.Dir); ok {
+// If the cluster has lost its claim, collect only measures the usage and deletes expired pins.
+func (c *collector) collect(ctx context.Context, store *openStore, now time.Time) (Usage, error) {
+	held, err := c.obtainClaim(ctx, store)
+	if err != nil {
+		return Usage{}, err
+	}
+	if dir, ok := store.Backend.(*blob.Dir); ok && held.Lost == "" {
 		dir.RemoveAbandoned(time.Now().Add(-time.Hour))
 	}
 	run := &collection{
-		collector: c, store: blob.Store{Backend: backend, Patience: ClientPatience}, usage: Usage{Measured: now.UTC()},
-		inputs: map[string]int64{}, namespaces: map[string]bool{}, expanded: map[string]bool{}, pins: map[string]Root{},
+		collector: c, opened: store, store: blob.Store{Backend: store.Backend, Patience: ClientPatience},
+		claim: held, usage: Usage{Measured: now.UTC(), Suspended: held.suspension()},
+		sizes: map[string]int64{}, inputs: map[string]int64{}, namespaces: map[string]bool{},
+		expanded: map[string]bool{}, incomplete: map[string]bool{}, pins: map[string]Root{},
 	}
 	// The order matters. References move from pins to schedules to tasks to the history, and each
 	// copy is created before its original is deleted.
-	err := backend.List(ctx, "", run.addCandidate)
+	err = run.store.Walk(ctx, "", run.addCandidate)
 	if err == nil {
 		err = run.markPins(ctx, now.Add(-PinLifetime))
 	}
-	if err != nil || len(run.inputs)+len(run.namespaces) == 0 {
+	if err != nil || held.Lost != "" {
 		return run.usage, err
 	}
-	for _, step := range []func(context.Context) error{run.markSchedules, run.markTasks, run.markHistory, run.sweepArtifacts, run.sweepInputs} {
+	var steps []func(context.Context) error
+	if len(run.inputs)+len(run.namespaces) > 0 {
+		steps = append(steps, run.markSchedules, run.markTasks, run.markHistory)
+	}
+	for _, step := range append(steps, run.spareUnknown, run.sweepArtifacts, run.sweepInputs) {
 		if err := step(ctx); err != nil {
 			return run.usage, err
 		}
 	}
 	return run.usage, nil
+}
+
+// obtainClaim confirms the claim, or adopts the store if an operator has requested that.
+func (c *collector) obtainClaim(ctx context.Context, store *openStore) (claim, error) {
+	_, requested, err := c.s.Exists(ctx, adoptPath)
+	if err != nil {
+		return claim{}, err
+	}
+	if !requested {
+		return c.claimant.confirm(ctx, store)
+	}
+	held, err := c.claimant.adopt(ctx, store)
+	if err == nil {
+		err = c.s.Delete(ctx, adoptPath, coordinator.AnyVersion)
+	}
+	return held, err
 }
 
 // addCandidate records an object of the store. It leaves objects with unknown keys alone.
@@ -137,61 +149,29 @@ func (c *collection) addCandidate(o blob.Object) {
 		return
 	}
 	c.usage.Blobs, c.usage.Bytes = c.usage.Blobs+1, c.usage.Bytes+o.Size
-	switch parts := strings.SplitN(o.Key, "/", 4); {
-	case len(parts) == 3 && parts[0] == inputsDir:
-		c.inputs[o.Key] = o.Size
-	case len(parts) == 4 && parts[0] == tasksDir:
-		c.namespaces[strings.Join(parts[:3], "/")] = true
+	if namespace := artifactNamespace(o.Key); namespace != "" {
+		c.namespaces[namespace] = true
+		c.sizes[namespace] += o.Size
+	} else if path.Dir(path.Dir(o.Key)) == inputsDir {
+		c.inputs[o.Key], c.sizes[o.Key] = o.Size, o.Size
 	}
-}
-
-// readChildren reads the data of some children of a znode. It skips deleted and unreadable children.
-func (c *collection) readChildren(ctx context.Context, parent string, names []string, read func(name string, got coordinator.Got) error) error {
-	for some := range slices.Chunk(names, 32) {
-		paths := make([]string, len(some))
-		for i, name := range some {
-			paths[i] = parent + "/" + name
-		}
-		for i, got := range c.s.GetEach(ctx, paths) {
-			err := got.Err
-			if err == nil {
-				err = read(some[i], got)
-			} else if errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNoAuth) && parent == task.TasksPath {
-				continue // a task that the master cannot read never runs
-			}
-			if err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// children returns the current children of a znode, which need not exist.
-func (c *collection) children(ctx context.Context, path string) ([]string, coordinator.Stat, error) {
-	if err := c.s.Sync(ctx, "/"); err != nil {
-		return nil, coordinator.Stat{}, err
-	}
-	names, stat, err := c.s.Children(ctx, path)
-	if errors.Is(err, coordinator.ErrNoNode) && path != task.TasksPath {
-		err = nil
-	}
-	return names, stat, err
 }
 
 // markPins marks the pinned inputs, and deletes the pins that were last renewed before the cutoff.
 func (c *collection) markPins(ctx context.Context, cutoff time.Time) error {
-	names, _, err := c.children(ctx, pinsPath)
+	names, _, err := listChildren(ctx, c.s, pinsPath)
 	if err != nil {
 		return err
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return c.pins[name] != Root{} })
-	err = c.readChildren(ctx, pinsPath, names, func(name string, got coordinator.Got) error {
-		if got.Stat.Mtime.Before(cutoff) && c.s.Delete(ctx, pinsPath+"/"+name, got.Stat.Version) == nil {
-			return nil
-		}
+	err = readChildren(ctx, c.s, pinsPath, names, func(name string, got coordinator.Got) error {
+		expired := got.Stat.Mtime.Before(cutoff) && c.s.Delete(ctx, pinsPath+"/"+name, got.Stat.Version) == nil
 		var root Root
-		if json.Unmarshal(got.Bytes, &root) == nil && blob.ValidPath(root.Key) && blob.RefOf(root.Key).Valid() {
+		switch {
+		case json.Unmarshal(got.Bytes, &root) != nil || !blob.ValidPath(root.Key) || !blob.RefOf(root.Key).Valid():
+		case expired:
+			c.expiredPins = append(c.expiredPins, root)
+		default:
 			c.pins[name] = root
 		}
 		return nil
@@ -199,11 +179,24 @@ func (c *collection) markPins(ctx context.Context, cutoff time.Time) error {
 	if err != nil {
 		return err
 	}
-	return c.mark(ctx, slices.Collect(maps.Values(c.pins)))
+	// A pinned manifest may not be completely uploaded yet. A later call tries again.
+	_, err = c.markAvailable(ctx, slices.Collect(maps.Values(c.pins)))
+	return err
 }
 
-// mark removes the roots, and the files in their manifests, from the candidates.
+// mark marks the inputs of specs. If a manifest is lost, its files get the grace period, because an
+// operator may restore the manifest.
 func (c *collection) mark(ctx context.Context, roots []Root) error {
+	unreadable, err := c.markAvailable(ctx, roots)
+	for _, key := range unreadable {
+		c.incomplete[path.Dir(key)] = true
+	}
+	return err
+}
+
+// markAvailable removes the roots, and the files in their manifests, from the candidates. It returns
+// the keys of the manifests that are missing or malformed.
+func (c *collection) markAvailable(ctx context.Context, roots []Root) (unreadable []string, err error) {
 	manifests := map[string]bool{}
 	for _, root := range roots {
 		if delete(c.inputs, root.Key); root.Manifest && !c.expanded[root.Key] {
@@ -211,14 +204,13 @@ func (c *collection) mark(ctx context.Context, roots []Root) error {
 		}
 	}
 	if len(c.inputs) == 0 {
-		return nil
+		return nil, nil
 	}
 	var mu sync.Mutex // protects c.inputs, c.expanded and c.usage
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(2) // a manifest can be large
 	for key := range manifests {
 		g.Go(func() error {
-			// A pinned manifest may not be completely uploaded yet. A later call tries again.
 			if has, err := c.store.Has(ctx, key); !has {
 				return err
 			}
@@ -228,7 +220,9 @@ func (c *collection) mark(ctx context.Context, roots []Root) error {
 			if errors.Is(err, blob.ErrMismatch) { // the manifest may list any blob of its namespace
 				maps.DeleteFunc(c.inputs, func(other string, _ int64) bool { return path.Dir(other) == path.Dir(key) })
 				c.usage.Error = fmt.Sprintf("the manifest %s is damaged, so no input in its directory was deleted; restore or delete the manifest", key)
-			} else if err != nil && !errors.Is(err, blob.ErrMalformed) {
+			} else if errors.Is(err, blob.ErrMalformed) {
+				return nil
+			} else if err != nil {
 				return err
 			}
 			c.expanded[key] = true
@@ -238,7 +232,9 @@ func (c *collection) mark(ctx context.Context, roots []Root) error {
 			return nil
 		})
 	}
-	return g.Wait()
+	err = g.Wait()
+	maps.DeleteFunc(manifests, func(key string, _ bool) bool { return c.expanded[key] })
+	return slices.Collect(maps.Keys(manifests)), err
 }
 
 // rootsOf returns the inputs of an encoded spec, even if other fields of the spec are invalid.
@@ -255,11 +251,11 @@ func rootsOf(spec []byte) []Root {
 }
 
 func (c *collection) markSchedules(ctx context.Context) error {
-	names, _, err := c.children(ctx, task.SchedulesPath)
+	names, _, err := listChildren(ctx, c.s, task.SchedulesPath)
 	if err != nil {
 		return err
 	}
-	return c.readChildren(ctx, task.SchedulesPath, names, func(_ string, got coordinator.Got) error {
+	return readChildren(ctx, c.s, task.SchedulesPath, names, func(_ string, got coordinator.Got) error {
 		schedule, _ := task.ParseSchedule(got.Bytes)
 		return c.mark(ctx, rootsOf([]byte(schedule.Spec)))
 	})
@@ -280,7 +276,7 @@ func (c *collection) markTasks(ctx context.Context) error {
 
 // markListedTasks lists the tasks once, and reports whether a spec was gone before it could be read.
 func (c *collection) markListedTasks(ctx context.Context) (vanished bool, err error) {
-	names, stat, err := c.children(ctx, task.TasksPath)
+	names, stat, err := listChildren(ctx, c.s, task.TasksPath)
 	if err != nil {
 		return false, err
 	}
@@ -304,7 +300,7 @@ func (c *collection) markListedTasks(ctx context.Context) (vanished bool, err er
 	}
 	if len(c.inputs) > 0 {
 		listed := len(numbers) + len(unread)
-		err = c.readChildren(ctx, task.TasksPath, unread, func(name string, got coordinator.Got) error {
+		err = readChildren(ctx, c.s, task.TasksPath, unread, func(name string, got coordinator.Got) error {
 			n, _ := task.ParseSeq(name)
 			if found := rootsOf(got.Bytes); found != nil {
 				roots[n] = found
@@ -322,11 +318,11 @@ func (c *collection) markListedTasks(ctx context.Context) (vanished bool, err er
 }
 
 func (c *collection) markHistory(ctx context.Context) error {
-	names, _, err := c.children(ctx, task.HistoryPath)
+	names, _, err := listChildren(ctx, c.s, task.HistoryPath)
 	if err != nil || len(c.inputs)+len(c.namespaces) == 0 {
 		return err
 	}
-	return c.readChildren(ctx, task.HistoryPath, names, func(name string, got coordinator.Got) error {
+	return readChildren(ctx, c.s, task.HistoryPath, names, func(name string, got coordinator.Got) error {
 		n, ok := task.ParseHistoryBlock(name)
 		if !ok {
 			return nil
@@ -351,7 +347,7 @@ func (c *collection) markHistory(ctx context.Context) error {
 func (c *collection) sweepArtifacts(ctx context.Context) error {
 	for namespace := range c.namespaces {
 		var garbage []blob.Object
-		if err := c.store.Backend.List(ctx, namespace, func(o blob.Object) { garbage = append(garbage, o) }); err != nil {
+		if err := c.store.Walk(ctx, namespace, func(o blob.Object) { garbage = append(garbage, o) }); err != nil {
 			return err
 		}
 		if err := c.delete(ctx, garbage); err != nil {
@@ -375,8 +371,8 @@ func (c *collection) sweepInputs(ctx context.Context) error {
 
 // sweep deletes the given inputs, except those that have been pinned in the meantime.
 func (c *collection) sweep(ctx context.Context, keys []string) error {
-	defer c.deleteEphemeral(ctx, sweepPath)
-	if _, err := c.createEphemeral(ctx, sweepPath); err != nil {
+	defer deleteEphemeral(ctx, c.s, sweepPath)
+	if _, err := createEphemeral(ctx, c.s, sweepPath); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
@@ -395,14 +391,41 @@ func (c *collection) sweep(ctx context.Context, keys []string) error {
 
 func (c *collection) delete(ctx context.Context, garbage []blob.Object) error {
 	garbage = slices.DeleteFunc(garbage, func(o blob.Object) bool { return !blob.ValidPath(o.Key) || !blob.RefOf(o.Key).Valid() })
+	for batch := range slices.Chunk(garbage, sweepSize) {
+		if err := c.checkClaim(ctx); err != nil {
+			return err
+		}
+		if err := c.deleteBatch(ctx, batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkClaim returns an error if another cluster has adopted the store during the collection.
+func (c *collection) checkClaim(ctx context.Context) error {
+	if time.Since(c.inspected) < time.Second {
+		return nil
+	}
+	held, _, err := c.claimant.inspect(ctx, c.opened)
+	if err == nil && held.Lost != "" {
+		err = errors.New(held.suspension())
+	}
+	c.inspected = time.Now()
+	return err
+}
+
+func (c *collection) deleteBatch(ctx context.Context, garbage []blob.Object) error {
 	var g errgroup.Group // a failure must not abandon requests, because they could take effect after the sweep
 	g.SetLimit(Concurrency)
 	for _, o := range garbage {
 		g.Go(func() error {
-			if !time.Now().Before(c.s.Lease()) { // clients stop waiting for the sweep when the session expires
-				return fmt.Errorf("%w: the servers have not confirmed the session", coordinator.ErrSessionLost)
-			}
-			return errorOr(ctx, c.store.Backend.Delete(ctx, o.Key))
+			return c.store.Do(ctx, func(ctx context.Context) error {
+				if !time.Now().Before(c.s.Lease()) { // clients stop waiting for the sweep when the session expires
+					return fmt.Errorf("%w: the servers have not confirmed the session", coordinator.ErrSessionLost)
+				}
+				return errorOr(ctx, c.store.Backend.Delete(ctx, o.Key))
+			})
 		})
 		c.usage.Blobs, c.usage.Bytes, c.usage.Freed = c.usage.Blobs-1, c.usage.Bytes-o.Size, c.usage.Freed+o.Size
 	}

@@ -1,6 +1,7 @@
 package blobstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,6 +49,7 @@ func newFixtureOn(t *testing.T, server *zktest.Server, chroot string) *fixture {
 	}
 	Must(0, ensureZnodes(f.ctx, f.s, Settings{Location: Location{URL: "s3://bucket"}}))
 	Must(0, f.backend.Put(f.ctx, blob.Marker, 0, strings.NewReader("")))
+	Must(newClaimant(f.s).confirm(f.ctx, f.opened()))
 	m := blob.Manifest{{Path: "a", Blob: blob.Sum([]byte("a"))}, {Path: "b", Blob: blob.Sum([]byte("b"))}}
 	f.manifest = m.Encode()
 	f.spec = task.Spec{Shell: "true", Inputs: &task.Inputs{Namespace: "shared", Files: string(blob.Sum(f.manifest))}}
@@ -120,8 +122,30 @@ func (f *fixture) archive(n task.Seq, spec task.Spec) {
 		coordinator.DeleteOp(task.Path(n.TaskID()), coordinator.AnyVersion)))
 }
 
+func (f *fixture) opened() *openStore {
+	return &openStore{Backend: f.backend, root: Must(f.client.Settings(f.ctx)).root()}
+}
+
+// collector returns the collector of a master that has been running for a while.
+func (f *fixture) collector(s *coordinator.Session) *collector {
+	c := newCollector(s)
+	c.claimant.established = f.opened().root
+	return c
+}
+
+// skipGrace enters all blobs into the ledger, as if the cluster had once referred to them.
+func (f *fixture) skipGrace() {
+	items := map[string]evidence{}
+	for _, key := range append(f.backend.Keys(), f.keys...) {
+		items[cmp.Or(artifactNamespace(key), key)] = referenced
+	}
+	items[Must(f.client.Namespace(f.ctx, task.Seq(0).TaskID()))] = referenced
+	l, _ := ledger{Incarnation: Must(readClaim(f.ctx, f.s, f.opened().root.storeID())).Name}.next(items, time.Now())
+	Must(0, writeRecord(f.ctx, f.backend, ledgerKey, string(encode(l))))
+}
+
 func (f *fixture) collect(s *coordinator.Session) error {
-	return (&collector{s: s}).runIfDue(f.ctx, &openStore{Backend: f.backend, root: Must(f.client.Settings(f.ctx)).root()}, true)
+	return f.collector(s).runIfDue(f.ctx, f.opened(), true)
 }
 
 func (f *fixture) wantKeys(want ...string) {
@@ -220,6 +244,7 @@ func (f *fixture) collectWithChange(prepare func(*fixture) func(), at int32) boo
 	f.put("inputs/shared", "garbage")
 	f.put(Must(f.client.Namespace(f.ctx, task.Seq(99).TaskID())), "garbage")
 	change, changed := prepare(f), make(chan struct{})
+	f.skipGrace()
 	var requests atomic.Int32
 	requests.Store(at) // the count starts after the connection is made
 	step := func() {
@@ -280,6 +305,7 @@ func TestCollectorStopsWithItsSession(t *testing.T) {
 		for i := range 5 * Concurrency {
 			f.put("inputs/shared", fmt.Sprint(i))
 		}
+		f.skipGrace()
 		var partitioned atomic.Bool
 		healed := make(chan struct{})
 		s := f.connect(func() {
@@ -296,7 +322,7 @@ func TestCollectorStopsWithItsSession(t *testing.T) {
 		ctx, cancel := context.WithTimeout(f.ctx, 4*SessionTimeout)
 		defer cancel()
 		time.AfterFunc(2*SessionTimeout, func() { close(healed) })
-		if _, err := (&collector{s: s}).collect(ctx, f.backend, time.Now()); !errors.Is(err, coordinator.ErrSessionLost) {
+		if _, err := f.collector(s).collect(ctx, f.opened(), time.Now()); !errors.Is(err, coordinator.ErrSessionLost) {
 			t.Errorf("got %v, want ErrSessionLost", err)
 		}
 		if left := len(f.backend.Keys()); left != 4*Concurrency {
@@ -312,6 +338,7 @@ func TestDamagedManifestKeepsOnlyItsNamespace(t *testing.T) {
 		f.submit(0, f.spec)
 		f.put("inputs/user-1", "garbage")
 		f.put("tasks/old/task-0000000000", "garbage")
+		f.skipGrace()
 		Must(0, f.backend.Put(f.ctx, f.keys[0], 0, strings.NewReader(strings.ToUpper(string(f.manifest)))))
 		Must(0, f.collect(f.s))
 		f.wantKeys(f.keys...)

@@ -13,8 +13,6 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/blob"
-	"github.com/mwqueue/mw/internal/bulk"
-	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -37,24 +35,6 @@ type openStore struct {
 // NewService returns a service that is not running yet.
 func NewService(s *coordinator.Session, log zerolog.Logger) *Service {
 	return &Service{s: s, log: log, collect: make(chan struct{}, 1)}
-}
-
-// UseDefault makes dir the cluster's store, unless an administrator has configured the store.
-func (v *Service) UseDefault(ctx context.Context, dir string) error {
-	if err := ensureZnodes(ctx, v.s, Settings{Location: Location{URL: dir}, Default: true}); err != nil {
-		return err
-	}
-	settings, err := update(ctx, v.s, func(s *Settings) bool {
-		moved := s.Default && s.URL != dir
-		if moved {
-			s.URL = dir
-		}
-		return moved
-	})
-	if err == nil && settings.Default {
-		_, err = openBackend(ctx, settings.root(), true)
-	}
-	return err
 }
 
 // ServeHTTP serves the store below [blob.URLPrefix].
@@ -116,7 +96,7 @@ func (v *Service) open(ctx context.Context, settings Settings, at task.Direct) e
 	if settings.URL == "" {
 		return nil
 	}
-	backend, err := openBackend(ctx, root, false)
+	backend, err := openCurrent(ctx, v.s, root)
 	if err != nil {
 		return err
 	}
@@ -138,84 +118,4 @@ func (v *Service) open(ctx context.Context, settings Settings, at task.Direct) e
 		v.store.Store(nil)
 	}
 	return err
-}
-
-// answer accepts or refuses the requested location, if this master is active.
-func (v *Service) answer(ctx context.Context, settings Settings) {
-	if stat, _, err := v.s.Exists(ctx, task.MasterPath); err != nil || stat.EphemeralOwner != v.s.ID() {
-		return
-	}
-	settings.Location = settings.Requested
-	refusal := settings.Check()
-	if refusal == nil {
-		_, refusal = openBackend(ctx, settings.root(), true)
-	}
-	uploaded, _, _ := readUploaded(ctx, v.s)
-	_, _ = update(ctx, v.s, func(s *Settings) bool { // Run calls answer again after an error
-		if s.Requested != settings.Requested {
-			return false
-		}
-		if s.Requested = (Location{}); refusal != nil {
-			s.Refused = refusal.Error()
-			return true
-		}
-		if s.Default = false; s.Location != settings.Location {
-			s.Location, s.Usage, s.Counted = settings.Location, Usage{}, uploaded
-		}
-		return true
-	})
-}
-
-func (v *Service) requestCollection() {
-	select {
-	case v.collect <- struct{}{}:
-	default:
-	}
-}
-
-// collectInterval is the time between garbage collections.
-const collectInterval = 10 * time.Minute
-
-// runCollector collects garbage periodically, on request, and after "mw rm", until ctx is done.
-func (v *Service) runCollector(ctx context.Context) {
-	c := &collector{s: v.s}
-	removals := v.s.FollowChildren(ctx, bulk.RemovalsPath)
-	lastRemoval := (<-removals).Stat.Pzxid
-	timer := time.NewTimer(time.Minute)
-	defer timer.Stop()
-	for removed := false; ; {
-		select {
-		case listing, ok := <-removals:
-			if !ok {
-				return
-			}
-			if listing.Stat.Pzxid != lastRemoval && !removed {
-				timer.Reset(10 * time.Second) // one collection covers a series of removals
-				removed = true
-			}
-			lastRemoval = listing.Stat.Pzxid
-			continue
-		case <-v.collect:
-		case <-timer.C:
-		case <-ctx.Done():
-			return
-		}
-		store := v.store.Load()
-		if store == nil {
-			timer.Reset(collectInterval)
-			continue
-		}
-		began := time.Now()
-		err := c.runIfDue(ctx, store, removed)
-		if errors.Is(err, errBusy) {
-			timer.Reset(time.Second)
-			continue
-		}
-		if err != nil && ctx.Err() == nil {
-			v.log.Warn().Err(err).Msg("garbage collection of the blob store failed")
-		}
-		removed = false
-		timer.Reset(collectInterval)
-		_ = ctxtime.Sleep(ctx, min(time.Since(began), time.Minute)) // leaves the servers time for other work
-	}
 }

@@ -16,6 +16,10 @@
 // the sweep that is in progress, and only then checks whether a blob exists. A sweep announces
 // itself, and only then reads the pins. Either the sweep sees the pin, or the client sees the
 // deletion and uploads the blob again.
+//
+// Both rules assume that the cluster's data is current. A restored or copied cluster loses its
+// [claim] to the store, and deletes nothing. The [ledger] delays the deletion of blobs that the
+// cluster has never referred to.
 package blobstore
 
 import (
@@ -23,6 +27,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/url"
 	"path"
 	"strings"
@@ -41,6 +46,11 @@ const (
 	pinsPath      = Path + "/pins"
 	collectorPath = Path + "/collector"
 	sweepPath     = Path + "/sweep"
+	storesPath    = Path + "/stores"
+	adoptPath     = Path + "/adopt"
+
+	// RestoredPath gets new random data in each restore, which ends the cluster's claims.
+	RestoredPath = Path + "/restored"
 )
 
 // Capability is the capability of masters and workers to use a blob store.
@@ -98,8 +108,9 @@ type Settings struct {
 
 	// A client sets Requested. The active master moves it to Location, or explains in Refused why
 	// it cannot use that location.
-	Requested Location `json:"requested,omitzero"`
-	Refused   string   `json:"refused,omitempty"`
+	Requested    Location `json:"requested,omitzero"`
+	RequestedNew bool     `json:"requested_new,omitempty"` // see [Change].New
+	Refused      string   `json:"refused,omitempty"`
 
 	// A client increments Collect to request a garbage collection. The collector copies the number
 	// to Collected when it has finished.
@@ -114,6 +125,9 @@ type Usage struct {
 	Freed    int64     `json:"freed"`
 	Measured time.Time `json:"measured,omitzero"`
 	Error    string    `json:"error,omitempty"` // why the collection failed
+
+	Unknown   int64  `json:"unknown,omitempty"`   // the bytes that are kept for [UnknownGrace]
+	Suspended string `json:"suspended,omitempty"` // why the cluster may not delete blobs, and the remedy
 }
 
 // ErrNoStore reports that the cluster has no blob store.
@@ -161,7 +175,7 @@ func openBackend(ctx context.Context, root Location, create bool) (blob.Backend,
 		_, err = b.Size(ctx, blob.Marker)
 	}
 	if errors.Is(err, blob.ErrNotFound) { // callers must not mistake this error for a missing blob
-		err = fmt.Errorf("%s/%s does not exist", root.URL, blob.Marker)
+		err = fmt.Errorf("%s/%s: %w", root.URL, blob.Marker, fs.ErrNotExist)
 	}
 	return b, err
 }
@@ -178,10 +192,11 @@ func update(ctx context.Context, s *coordinator.Session, change func(*Settings) 
 		if settings.ID == "" {
 			return settings, fmt.Errorf("the znode %s belongs to another application", Path)
 		}
+		before := encode(settings)
 		if !change(&settings) {
 			return settings, nil
 		}
-		_, err = s.Set(ctx, Path, encode(settings), stat.Version)
+		_, err = s.Set(ctx, Path, reencode(data, before, settings), stat.Version)
 		if !errors.Is(err, coordinator.ErrBadVersion) && !errors.Is(err, coordinator.ErrUnknownOutcome) {
 			return settings, err
 		}

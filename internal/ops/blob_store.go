@@ -20,6 +20,8 @@ type Blobs interface {
 	BlobStore(ctx context.Context) (StoreInfo, error)
 	ConfigureStore(ctx context.Context, change blobstore.Change) (StoreInfo, error)
 	CollectGarbage(ctx context.Context) (StoreInfo, error)
+	AdoptStore(ctx context.Context) (StoreInfo, error)
+	VerifyStore(ctx context.Context) ([]blobstore.Fault, blobstore.Verified, error)
 
 	PinInput(ctx context.Context, ref blob.Ref, isManifest bool) (namespace string, err error)
 	MissingInputs(ctx context.Context, refs []blob.Ref) ([]blob.Ref, error)
@@ -62,6 +64,8 @@ func (d Direct) ConfigureStore(ctx context.Context, change blobstore.Change) (St
 		if err := d.RequireBlobSupport(ctx); err != nil {
 			return StoreInfo{}, err
 		}
+	} else if change.New {
+		return StoreInfo{}, InvalidError("a new store needs a location")
 	} else if _, err := d.Blobs().Require(ctx); err != nil {
 		return StoreInfo{}, err
 	}
@@ -75,6 +79,9 @@ func (d Direct) ConfigureStore(ctx context.Context, change blobstore.Change) (St
 	} else if l != nil {
 		target, detail = l.URL, l.Endpoint
 	}
+	if change.New {
+		detail = strings.TrimSpace(detail + " new")
+	}
 	if change.Budget != nil {
 		detail = strings.TrimSpace(detail + " budget " + blobstore.SizeText(*change.Budget))
 	}
@@ -84,6 +91,17 @@ func (d Direct) ConfigureStore(ctx context.Context, change blobstore.Change) (St
 // CollectGarbage runs a garbage collection on a master, and waits for it.
 func (d Direct) CollectGarbage(ctx context.Context) (StoreInfo, error) {
 	return newStoreInfo(d.Blobs().Collect(ctx))
+}
+
+// AdoptStore hands the store over to this cluster. See [blobstore.Client.Adopt].
+func (d Direct) AdoptStore(ctx context.Context) (StoreInfo, error) {
+	settings, err := d.Blobs().Adopt(ctx)
+	return newStoreInfo(settings, d.audit(ctx, err, "store adopt", settings.URL, ""))
+}
+
+// VerifyStore returns the missing and damaged blobs. See [blobstore.Client.Verify].
+func (d Direct) VerifyStore(ctx context.Context) ([]blobstore.Fault, blobstore.Verified, error) {
+	return d.Blobs().Verify(ctx)
 }
 
 func checkRefs(refs ...blob.Ref) error {

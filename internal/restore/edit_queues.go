@@ -1,9 +1,10 @@
 // Package restore edits the task queues in a znode tree while no server is running. It advances
-// their task counters, so that IDs that were issued after a backup are not issued again, and it
-// pauses their queues.
+// their task counters, so that IDs that were issued after a backup are not issued again. It also
+// pauses their queues, and suspends the garbage collection of their blob stores.
 package restore
 
 import (
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/taskcounter"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/tree"
@@ -164,6 +166,32 @@ func childACL(parent []tree.ACL) []tree.ACL {
 		}
 	}
 	return acl
+}
+
+// SuspendCollection keeps a cluster from deleting blobs until an operator hands the store over. It
+// reports whether the cluster has a blob store.
+func (e *Editor) SuspendCollection(c *Cluster) bool {
+	var parent, mark tree.Record
+	for r := range e.original.Records() {
+		switch r.Path {
+		case c.root + blobstore.Path:
+			parent = r
+		case c.root + blobstore.RestoredPath:
+			mark = r
+		}
+	}
+	var settings blobstore.Settings
+	if json.Unmarshal(parent.Data, &settings) != nil || settings.ID == "" {
+		return false
+	}
+	now := time.Now().UnixMilli()
+	if mark.Path == "" {
+		mark = tree.Record{Path: c.root + blobstore.RestoredPath, ACL: parent.ACL, Czxid: e.zxid, Pzxid: e.zxid, Ctime: now}
+		parent.Creates, parent.Pzxid = parent.Creates+1, e.zxid
+	}
+	mark.Data, mark.Mzxid, mark.Mtime = []byte(rand.Text()), e.zxid, now
+	e.changed[mark.Path], e.changed[parent.Path] = mark, parent
+	return settings.URL != ""
 }
 
 // Tree returns the edited tree. It returns the original tree if nothing was changed.

@@ -30,6 +30,24 @@ func (c *Client) CollectGarbage(ctx context.Context) (ops.StoreInfo, error) {
 	return stream(ctx, c, api.CollectGarbage, fixed(api.None{}), func(api.None) error { return nil })
 }
 
+// AdoptStore implements [ops.Blobs].
+func (c *Client) AdoptStore(ctx context.Context) (ops.StoreInfo, error) {
+	return stream(ctx, c, api.AdoptStore, fixed(api.None{}), func(api.None) error { return nil })
+}
+
+// VerifyStore implements [ops.Blobs].
+func (c *Client) VerifyStore(ctx context.Context) (faults []blobstore.Fault, total blobstore.Verified, err error) {
+	restart := func() api.None {
+		faults = nil
+		return api.None{}
+	}
+	total, err = stream(ctx, c, api.VerifyStore, restart, func(f blobstore.Fault) error {
+		faults = append(faults, f)
+		return nil
+	})
+	return faults, total, err
+}
+
 // PinInput implements [ops.Blobs].
 func (c *Client) PinInput(ctx context.Context, ref blob.Ref, isManifest bool) (string, error) {
 	out, err := call(ctx, c, api.PinInput, api.Body[api.Pin]{Body: api.Pin{Ref: ref, Manifest: isManifest}})

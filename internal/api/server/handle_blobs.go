@@ -27,6 +27,10 @@ func (s *Server) routeBlobs() {
 	handleStream(s, api.CollectGarbage, func(c *call, ctx context.Context, _ api.None, _ func(api.None) error) (ops.StoreInfo, error) {
 		return c.queue.CollectGarbage(ctx)
 	})
+	handleStream(s, api.AdoptStore, func(c *call, ctx context.Context, _ api.None, _ func(api.None) error) (ops.StoreInfo, error) {
+		return c.queue.AdoptStore(ctx)
+	})
+	handleStream(s, api.VerifyStore, (*call).verifyStore)
 	handle(s, api.PinInput, func(c *call, ctx context.Context, in api.Body[api.Pin]) (api.Pinned, error) {
 		namespace, err := c.queue.PinInput(ctx, in.Body.Ref, in.Body.Manifest)
 		return api.Pinned{Namespace: namespace}, err
@@ -40,6 +44,14 @@ func (s *Server) routeBlobs() {
 	})
 	register(s, api.Operation{Route: api.Route(api.PutInput), Response: reflect.TypeFor[api.None]()}, putInput)
 	handleStream(s, api.ReadElementFiles, (*call).readElementFiles)
+}
+
+func (c *call) verifyStore(ctx context.Context, _ api.None, send func(blobstore.Fault) error) (blobstore.Verified, error) {
+	faults, total, err := c.queue.VerifyStore(ctx)
+	for i := 0; i < len(faults) && err == nil; i++ {
+		err = send(faults[i])
+	}
+	return total, err
 }
 
 func putInput(ctx context.Context, c *call, in api.InputPath) error {

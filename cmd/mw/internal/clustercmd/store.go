@@ -21,7 +21,7 @@ func StoreCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "store",
 		Usage:     "manage the blob store for inputs and artifacts",
-		UsageText: "mw store\n   mw store set [flags] DIR|s3://BUCKET/PREFIX\n   mw store gc\n   mw store unset",
+		UsageText: "mw store\n   mw store set [flags] DIR|s3://BUCKET/PREFIX\n   mw store gc\n   mw store verify\n   mw store adopt\n   mw store unset",
 		Description: `The blob store holds the inputs of tasks (mw submit --input), and their output,
 results and files (artifacts). With a store, workers need no shared file system,
 and artifacts outlive their workers. "mw dev" has a store by default.
@@ -42,9 +42,11 @@ Examples:
 to. DIR is a path on that master's machine. Machines that do not have the
 directory, or have no S3 credentials, transfer blobs through a master.
 
-Existing blobs are not moved. To keep them, copy the old location first.`,
+Existing blobs are not moved. To keep them, copy the old location first.
+A location is refused if the cluster's store is missing from it.`,
 				Flags: append([]cli.Flag{
 					&cli.StringFlag{Name: "budget", Usage: "accept no more blobs once the store holds `SIZE`, such as 500G; 0 means no limit", DefaultText: "100G"},
+					&cli.BoolFlag{Name: "new", Usage: "create an empty store in place of a store that is lost"},
 					&cli.StringFlag{Name: "endpoint", Usage: "use the S3 server at `URL`", DefaultText: "$AWS_ENDPOINT_URL, or Amazon S3"},
 					&cli.StringFlag{Name: "region", Usage: "use the S3 region `NAME`", DefaultText: "the bucket's region"},
 				}, cmdline.GlobalFlags()...),
@@ -52,7 +54,7 @@ Existing blobs are not moved. To keep them, copy the old location first.`,
 			},
 			{
 				Name: "gc", Usage: "run a garbage collection now", UsageText: "mw store gc [flags]",
-				Description: "Deletes the blobs that no task or schedule refers to, and prints the usage.\nAn input is kept for at least an hour after it was last submitted.",
+				Description: "Deletes the blobs that no task or schedule refers to, and prints the usage.\nAn input is kept for at least an hour after it was last submitted. A blob that\nthe cluster has no record of is kept for 7 days.",
 				Flags:       cmdline.GlobalFlags(),
 				Action: connect.ListAction(func(c *cli.Context, client ops.Queue) error {
 					info, err := client.CollectGarbage(c.Context)
@@ -63,6 +65,8 @@ Existing blobs are not moved. To keep them, copy the old location first.`,
 					return printStore(c, info)
 				}),
 			},
+			storeVerifyCommand(),
+			storeAdoptCommand(),
 			{
 				Name: "unset", Usage: "stop using the store", UsageText: "mw store unset [flags]",
 				Description: "Tasks with inputs then fail, and new output stays on the workers. No blob is\ndeleted, so setting the same location again restores access.",
@@ -112,7 +116,7 @@ func parseStoreChange(c *cli.Context) (change blobstore.Change, err error) {
 	switch {
 	case c.NArg() > 1:
 		return change, cmdline.Usagef(c, "set takes one location, got extra argument %q", c.Args().Get(1))
-	case c.NArg() == 0 && change.Budget != nil && l == blobstore.Location{}:
+	case c.NArg() == 0 && change.Budget != nil && !c.Bool("new") && l == blobstore.Location{}:
 		return change, nil
 	case l.URL == "":
 		return change, cmdline.Usagef(c, "set needs a location: a directory, or s3://BUCKET/PREFIX")
@@ -126,7 +130,7 @@ func parseStoreChange(c *cli.Context) (change blobstore.Change, err error) {
 	if err := l.Check(); err != nil {
 		return change, cmdline.Usagef(c, "%v", err)
 	}
-	change.Location = &l
+	change.Location, change.New = &l, c.Bool("new")
 	return change, nil
 }
 
@@ -139,7 +143,10 @@ func changeStore(c *cli.Context, client ops.Queue, change blobstore.Change) erro
 	if err != nil {
 		return err
 	}
-	if before.URL != "" && before.URL != info.URL {
+	if before.URL != "" && info.URL != "" && before.ID != info.ID {
+		console.Notef("the cluster uses a different store, %s/%s", info.URL, info.ID)
+	}
+	if before.URL != "" && (before.URL != info.URL || before.ID != info.ID) {
 		console.Notef("the existing blobs were not moved or deleted; they are in %s/%s", before.URL, before.ID)
 	}
 	return printStore(c, info)
@@ -152,6 +159,12 @@ func printStore(c *cli.Context, info ops.StoreInfo) error {
 	}
 	if info.Error != "" {
 		console.Notef("the last garbage collection failed: %s", info.Error)
+	}
+	if info.Suspended != "" {
+		console.Notef("%s", info.Suspended)
+	}
+	if info.Unknown > 0 {
+		console.Notef("the cluster has no record of %s of blobs; they are deleted 7 days after they were found", console.FormatBytes(info.Unknown))
 	}
 	return cmdline.Listing[ops.StoreInfo]{
 		Rows:   rows,

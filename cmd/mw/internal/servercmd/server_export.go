@@ -44,9 +44,11 @@ Examples:
 			if err != nil {
 				return err
 			}
-			t, report, err := editQueues(b.Tree, b.Zxid, idsToSkip(c, b, c.String("backup") != ""), false)
-			if err != nil {
-				return err
+			t, report, isBackup := b.Tree, "", c.String("backup") != ""
+			if skip := idsToSkip(c, b, isBackup); isBackup || skip > 0 {
+				if t, report, err = editQueues(t, b.Zxid, skip, false); err != nil {
+					return err
+				}
 			}
 			state := apache.FromTree(t, b.Zxid)
 			dropped := state.DropEphemerals()

@@ -25,7 +25,8 @@ sessions are expired; masters and workers reconnect automatically. --sessions
 keeps the sessions; use it only for a backup of a stopped server.
 
 Later tasks are lost, and their IDs are skipped. Unfinished tasks can run again,
-even at-most-once tasks. Use --paused to review them first.
+even at-most-once tasks. Use --paused to review them first. The cluster deletes
+nothing from its blob store until you run "mw store adopt".
 
 For an ensemble, restore the member with the lowest ID, give the other members
 empty directories, and start all of them. Never restore one member while others

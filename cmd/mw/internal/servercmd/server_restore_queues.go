@@ -36,8 +36,8 @@ func idsToSkip(c *cli.Context, b *zkserver.Backup, mayLackWrites bool) int {
 }
 
 // editQueues prepares a tree that may lack the latest writes. It skips the given number of task
-// IDs in every cluster, and pauses all queues if pause is true. It returns the new tree and a report
-// for the user.
+// IDs in every cluster, suspends the garbage collection of blobs, and pauses all queues if pause is
+// true. It returns the new tree and a report for the user.
 func editQueues(t *tree.Tree, zxid int64, skip int, pause bool) (*tree.Tree, string, error) {
 	e := restore.NewEditor(t, zxid)
 	var report strings.Builder
@@ -45,6 +45,9 @@ func editQueues(t *tree.Tree, zxid int64, skip int, pause bool) (*tree.Tree, str
 		if skip > 0 {
 			e.Skip(c, uint32(skip))
 			report.WriteString(describeCounter(c))
+		}
+		if e.SuspendCollection(c) {
+			fmt.Fprintf(&report, "%s: no blobs are deleted until you run \"mw store adopt\"; do not run it in a drill\n", c.Tasks)
 		}
 		if !pause {
 			continue
