@@ -16,7 +16,7 @@ from support import PATIENCE
 import mwqueue as mw
 
 NAMES = st.sampled_from(["a", "b", "c", "self", "args", "value", "type", "$mwqueue", "$has_results", "$result_of", "1"])
-ZONES = st.sampled_from([None, datetime.UTC, shapes.PARIS])
+ZONES = st.sampled_from([None, datetime.UTC, shapes.PARIS, datetime.timezone(datetime.timedelta(hours=1), "CET")])
 HASHABLE = st.one_of(
     st.none(),
     st.booleans(),

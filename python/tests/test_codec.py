@@ -1,6 +1,7 @@
 import enum
 import json
 import random
+import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, timedelta
@@ -92,6 +93,15 @@ def test_unresolvable_annotation_does_not_disable_the_others(mw_inline):
         return day.year
 
     assert year.submit(DAY).result() == 2026
+
+
+@pytest.mark.skipif(sys.version_info < (3, 14), reason="annotations are evaluated immediately")
+def test_unresolvable_deferred_annotation(mw_inline):
+    @mw.task
+    def weight(leaf: Leaf, other: OnlyForTypeChecking = None) -> int:  # noqa: F821
+        return leaf.weight
+
+    assert weight.submit(Leaf(Color.RED, 3)).result() == 3
 
 
 @pytest.mark.parametrize(("value", "message"), [(object(), "cannot encode object"), (float("nan"), "Out of range")])

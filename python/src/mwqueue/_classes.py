@@ -130,7 +130,8 @@ def _mentioned_by(hint: Any) -> Iterable[Any]:
         return [field.annotation for field in typing.cast(Any, hint).model_fields.values()]
     if dataclasses.is_dataclass(hint) or typing.is_typeddict(hint) or _is_named_tuple(hint):
         bases = getattr(hint, "__orig_bases__", ())
-        return *field_types(hint).values(), *(argument for base in bases for argument in typing.get_args(base))
+        fields = (each for cls in hint.__mro__ for each in field_types(cls).values())
+        return *fields, *(argument for base in bases for argument in typing.get_args(base))
     return ()
 
 

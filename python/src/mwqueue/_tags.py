@@ -13,7 +13,7 @@ import math
 import re
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable, Iterable, Mapping
-from datetime import date, datetime, time, timedelta
+from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from fractions import Fraction
 from pathlib import Path, PurePosixPath, PureWindowsPath
@@ -138,7 +138,9 @@ class Tagger:
         if cls is timedelta:
             return value.total_seconds(), ["timedelta", value.days, value.seconds, value.microseconds]
         if cls is datetime or cls is time:
-            zone = value.tzinfo.key if isinstance(value.tzinfo, ZoneInfo) else None
+            zone: Any = value.tzinfo.key if isinstance(value.tzinfo, ZoneInfo) else None
+            if type(value.tzinfo) is timezone and value.tzname() != timezone(value.utcoffset()).tzname(None):
+                zone = [value.tzname()]
             return value.isoformat(), [cls.__name__, zone, value.fold] if zone or value.fold else cls.__name__
         return self._numpy(value) if is_numpy_scalar(value) else None
 
@@ -232,6 +234,8 @@ class Restorer:
             case ["datetime" | "time" as name, *details]:
                 zone, fold = details or (None, 0)
                 moment = (datetime if name == "datetime" else time).fromisoformat(plain)
+                if isinstance(zone, list):
+                    return moment.replace(tzinfo=timezone(moment.utcoffset() or timedelta(), *zone), fold=fold)
                 return moment.replace(tzinfo=ZoneInfo(zone) if zone else moment.tzinfo, fold=fold)
             case ["timedelta", *parts]:
                 return timedelta(*parts)
