@@ -13,6 +13,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/lease"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
 )
@@ -84,8 +85,9 @@ func readCurrent(ctx context.Context, s *coordinator.Session, id task.ID, has as
 // A location identifies a running attempt and its worker.
 type location struct {
 	outputSource
-	attempt int
-	reports bool // some attempt on this worker has reported progress
+	attempt  int
+	reports  bool // some attempt on this worker has reported progress
+	isRemote bool
 }
 
 // errWorkerGone reports that a task is assigned to a worker that is not registered.
@@ -103,7 +105,7 @@ func (h *Handle) locate(ctx context.Context) (location, error) {
 		}
 		data, _, err := s.Get(ctx, task.WorkerPath(cur.Worker))
 		r := task.ParseRegistration(data)
-		at = location{outputSource{cur.Worker, output.PlaceOf(r)}, cur.Number, r.Reports}
+		at = location{outputSource{cur.Worker, output.PlaceOf(r)}, cur.Number, r.Reports, slices.Contains(r.Knows, lease.Remote)}
 		if errors.Is(err, coordinator.ErrNoNode) {
 			return fmt.Errorf("submit: %s: %w: %s", h.id, errWorkerGone, cur.Worker)
 		}
@@ -167,6 +169,9 @@ var errNotAssigned = errors.New("submit: the attempt is not assigned")
 // nothing was written.
 func (h *Handle) copyRunningOutput(ctx context.Context, number int, stream Stream, w io.Writer) error {
 	at, err := h.locate(ctx)
+	if err == nil && at.isRemote && (number == 0 || number == at.attempt) {
+		return h.copyRemoteOutput(ctx, at, stream, w)
+	}
 	if err == nil && !at.Serves() || at.instance != "" && number != 0 && at.attempt != number {
 		return errNotAssigned
 	}
@@ -321,6 +326,9 @@ func (h *Handle) streamAttempts(polling, streaming context.Context, f Follower) 
 			ended = h.endedAttempts(polling)
 		}
 		h.catchUp(streaming, &now, ended, f)
+		if at.isRemote {
+			h.followRemote(streaming, at, &now, f)
+		}
 		if !at.Serves() {
 			continue
 		}
@@ -353,6 +361,9 @@ func (h *Handle) endedAttempts(ctx context.Context) int {
 // catchUp copies the output of attempts that ended between two polls, up to attempt number upTo. It
 // skips attempts whose records were pruned; see [task.Attempt.IsFree].
 func (h *Handle) catchUp(ctx context.Context, now *followState, upTo int, f Follower) {
+	if now.isRemote && now.attempt <= upTo {
+		h.finishRemote(ctx, now, f)
+	}
 	if now.attempt >= upTo {
 		return
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/keylimit"
 	"github.com/mwqueue/mw/internal/lease"
 	"github.com/mwqueue/mw/internal/owners"
+	"github.com/mwqueue/mw/internal/payloadlist"
 	"github.com/mwqueue/mw/internal/secret"
 	"github.com/mwqueue/mw/internal/signals"
 	"github.com/mwqueue/mw/internal/webhook"
@@ -22,7 +23,7 @@ import (
 // If a new spec field must not be ignored by older versions, it needs a new capability.
 func Words() []string {
 	return []string{"requires", wordStdin, wordQueue, wordAfter, wordRetry, wordOnce, wordExpire, wordHeld, wordNeeds, wordAt, wordHooks, wordHeldWith, WordDrain, WordSchedule, WordArray, bulk.Capability, backlog.Capability,
-		wordEncryptedEnv, wordConstraint, signals.Capability,
+		wordEncryptedEnv, wordConstraint, signals.Capability, payloadlist.Capability,
 		wordImage, wordGPUShares, gang.Capability, wordInputs, wordShell, secret.Capability, WordAfterRetries, cronsyntax.Capability, owners.Capability, lease.Capability, WordWorkflow, wordMaxMemory,
 		ControlEdit, wordDebounce, keylimit.Capability, webhook.Capability, wordPacing, wordPlaceholders}
 }

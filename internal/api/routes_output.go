@@ -15,6 +15,10 @@ var (
 		Name: "getResult", Method: "GET", Path: "/v1/tasks/{id}/result", Role: auth.User, Own: true, Media: MediaBytes,
 		Summary: "Get a handler's return value, or the data that a command wrote to $MW_RESULT",
 	}
+	GetPayload = Download[TaskPath]{
+		Name: "getPayload", Method: "GET", Path: "/v1/tasks/{id}/payload", Role: auth.User, Own: true, Media: MediaBytes,
+		Summary: "Get a handler's argument, even if it is in the blob store",
+	}
 	GetOutput = Download[OutputRequest]{
 		Name: "getOutput", Method: "GET", Path: "/v1/tasks/{id}/output", Role: auth.User, Own: true, Media: MediaBytes,
 		Summary: "Get or follow a task's stdout or stderr as plain bytes",

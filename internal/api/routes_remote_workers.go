@@ -28,6 +28,10 @@ var (
 		Name: "reportJobs", Method: "POST", Path: "/v1/remote-workers/{name}/reports", Role: auth.Worker, MaxBody: MaxArrayBody,
 		Summary: "Report finished jobs",
 	}
+	ExpireWorker = Call[Name, None]{
+		Name: "expireWorker", Method: "POST", Path: "/v1/remote-workers/{name}/expire", Role: auth.Worker, Once: true,
+		Summary: "End the lease of a remote worker that has crashed, and whose jobs are dead",
+	}
 	DeregisterWorker = Call[Name, None]{
 		Name: "deregisterWorker", Method: "DELETE", Path: "/v1/remote-workers/{name}", Role: auth.Worker, Once: true,
 		Summary: "Remove a remote worker that has reported all of its jobs",
@@ -62,6 +66,20 @@ type Heartbeat struct {
 	Draining bool          `json:"draining,omitempty" doc:"The worker is shutting down and accepts no new jobs. This is permanent."`
 	Lent     int           `json:"lent,omitempty" doc:"The number of slots whose jobs are waiting for other tasks. The worker must be ready to run that many more jobs."`
 	Progress []JobProgress `json:"progress,omitempty" doc:"Replaces the progress of all jobs."`
+	Output   []JobOutput   `json:"output,omitempty" doc:"Replaces the output of all running jobs. The server keeps 64 KiB in total."`
+}
+
+// JobOutput is the latest output of a running job.
+type JobOutput struct {
+	ID     string     `json:"id"`
+	Stdout OutputTail `json:"stdout,omitzero"`
+	Stderr OutputTail `json:"stderr,omitzero"`
+}
+
+// An OutputTail is the end of an output stream.
+type OutputTail struct {
+	Data   task.Tail `json:"data"`
+	Offset int64     `json:"offset,omitempty" doc:"The number of bytes that will precede the data in the job's report, or -1 if that is unknown."`
 }
 
 // JobProgress is the progress of a running job.
@@ -75,6 +93,8 @@ type JobProgress struct {
 type DrainState struct {
 	Draining bool     `json:"draining"`
 	StopIn   *float64 `json:"stop_in,omitempty" doc:"The seconds until the worker must interrupt its jobs."`
+
+	Substitute bool `json:"substitute,omitempty" doc:"Another worker can run this worker's tasks. It is set only for a draining worker that has lent slots."`
 }
 
 // A Fetch asks for jobs.
@@ -121,8 +141,20 @@ type Job struct {
 	Timeout        float64           `json:"timeout,omitempty" doc:"The time limit in seconds, from the job's start."`
 	ExpiresIn      float64           `json:"expires_in,omitempty" doc:"The seconds until the task expires, from this response."`
 
+	Depth   int        `json:"depth" doc:"The number of the task's ancestors."`
+	Retries int        `json:"retries,omitempty" doc:"The task's total number of retries."`
+	Ended   *EndedTask `json:"ended,omitempty" doc:"The finished task, if the job is its hook."`
+
 	Index *int               `json:"index,omitempty" doc:"The element's number, if the task is a job array."`
 	After []DependencyResult `json:"after,omitempty" doc:"The results of the task's dependencies."`
+}
+
+// An EndedTask describes a finished task to its hook.
+type EndedTask struct {
+	Handler string          `json:"handler,omitempty"`
+	Payload json.RawMessage `json:"payload,omitempty" doc:"Absent for a job array, or if the payload is not stored."`
+	Error   string          `json:"error,omitempty" doc:"The last attempt's error."`
+	Stderr  task.Tail       `json:"stderr,omitempty" doc:"The end of the last attempt's stderr."`
 }
 
 // A DependencyResult is the result of one dependency of a job.

@@ -38,6 +38,7 @@ type Workflow struct {
 	Tasks  map[string]TaskRequest `json:"tasks"`
 
 	Debouncing
+	Lineage
 
 	After     List   `json:"after,omitempty" doc:"Start after these tasks have succeeded: IDs, key=K or name=NAME."`
 	OnFailure string `json:"on-failure,omitempty" doc:"A command line that is submitted if the workflow fails."`
@@ -50,7 +51,7 @@ type Workflow struct {
 // Options returns the settings of the whole workflow, as a task with a placeholder handler.
 func (w Workflow) Options() TaskRequest {
 	return TaskRequest{Handler: "workflow", Name: w.Name, Key: w.Key, Unique: w.Unique, Debouncing: w.Debouncing, Env: w.Params, After: w.After, OnFailure: w.OnFailure, OnSuccess: w.OnSuccess,
-		Label: w.Label, Webhook: w.Webhook}
+		Label: w.Label, Webhook: w.Webhook, Lineage: w.Lineage}
 }
 
 // SubmittedWorkflow identifies a workflow, and its tasks by name.

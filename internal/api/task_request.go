@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/payloadlist"
 	"github.com/mwqueue/mw/internal/secret"
 	"github.com/mwqueue/mw/internal/units"
 	"github.com/mwqueue/mw/internal/workflow"
@@ -47,6 +48,7 @@ type TaskRequest struct {
 	Unique string    `json:"unique,omitempty" doc:"An idempotency key that is in use only while the task is unfinished."`
 
 	Debouncing
+	Lineage
 
 	After       List `json:"after,omitempty" doc:"Start after these tasks have succeeded: IDs, key=K, name=NAME, or tasks of the same workflow."`
 	AfterAny    List `json:"after-any,omitempty" doc:"Start after these tasks have finished, whatever their outcome."`
@@ -79,6 +81,8 @@ type TaskRequest struct {
 	OnFailure string `json:"on-failure,omitempty" doc:"A command line that is submitted if the task fails."`
 	OnSuccess string `json:"on-success,omitempty" doc:"A command line that is submitted if the task succeeds."`
 
+	OnFailureHandler string `json:"on-failure-handler,omitempty" doc:"A handler that is submitted if the task fails, instead of a command line."`
+
 	Webhook string `json:"webhook,omitempty" doc:"A URL to which the final state is posted. An administrator must have allowed its host."`
 
 	Array    List              `json:"array,omitempty" doc:"The element numbers of a job array, such as 1-1000 or 1,5,9-12."`
@@ -103,13 +107,19 @@ func (r TaskRequest) Spec() (spec task.Spec, elements submit.Elements, err error
 			return spec, elements, fmt.Errorf("signal: %w", err)
 		}
 	}
+	if r.OnFailureHandler != "" {
+		if r.OnFailure != "" {
+			return spec, elements, errors.New(`give "on-failure" or "on-failure-handler", not both`)
+		}
+		spec.OnFailure = &task.Spec{Handler: r.OnFailureHandler}
+	}
 	if r.InheritFiles {
 		spec.Inputs = &task.Inputs{Inherit: true}
 	}
 	if r.Queue != task.DefaultQueue {
 		spec.Queue = r.Queue
 	}
-	if err = cmp.Or(r.readRun(&spec), r.readKey(&spec), r.readDebounce(&spec), r.readNeeds(&spec), r.readBackoff(&spec)); err == nil {
+	if err = cmp.Or(r.readRun(&spec), r.readKey(&spec), r.readDebounce(&spec), r.readNeeds(&spec), r.readBackoff(&spec), r.readLineage(&spec)); err == nil {
 		elements, err = r.readArray(&spec)
 	}
 	if err == nil {
@@ -233,6 +243,15 @@ func (r TaskRequest) readArray(spec *task.Spec) (e submit.Elements, err error) {
 	case r.Array != nil:
 		shape, e.Chosen, err = values.ParseNumbers(strings.Join(r.Array, ","))
 	case len(r.Values) > 0:
+		isLarge := func(value json.RawMessage) bool {
+			return len(value) >= array.MaxValue && new(array.Values).Add(value) != nil
+		}
+		if spec.Handler != "" && len(spec.Payload) == 0 && slices.ContainsFunc(r.Values, isLarge) {
+			spec.Requires = append(spec.Requires, payloadlist.Capability)
+			if spec.Payload, r.Values, err = payloadlist.Pack(r.Values); err != nil {
+				return e, err
+			}
+		}
 		shape = task.Array{Count: len(r.Values), First: 1}
 		e.Values, shape.Values, columns, err = packValues(r.Values, spec.Handler == "")
 	case r.Values != nil:

@@ -37,6 +37,7 @@ type Record struct {
 	Token    string          `json:"token"` // identifies the token that registered the worker
 	Seconds  float64         `json:"ttl"`
 	Progress json.RawMessage `json:"progress,omitempty"` // a list of task.Progress
+	Output   []Output        `json:"output,omitempty"`
 }
 
 // Parse decodes a lease. Malformed fields are left zero.

@@ -341,6 +341,7 @@ func (w *Worker) describe(j *job, now time.Time) api.Job {
 		ID: j.String(), Task: j.id(), After: j.after, Attempt: j.ordinal(), Fence: j.fence, IdempotencyKey: attempts.IdempotencyKey(attempts.TreeID(w.tasks), j.runID(), s.Key),
 		Handler: s.Handler, Payload: s.Payload, Name: s.Name, Queue: s.QueueName(), Owner: s.Owner, Env: s.Env, Secrets: j.secrets, Labels: s.Labels,
 		CPUs: int(s.Needs[task.CPUs]), Workflow: s.StepOf, Step: s.Step, ScheduledAt: s.ScheduledAt, Timeout: time.Duration(s.Timeout).Seconds(),
+		Depth: max(0, s.Depth), Retries: s.Retries, Ended: j.ended,
 	}
 	if j.elements != nil {
 		out.Index = new(s.Array.Number(j.position))

@@ -64,22 +64,14 @@ func (w *Worker) loadInputs(ctx context.Context, j *job, shared **sharedInputs, 
 }
 
 func (w *Worker) readSharedInputs(ctx context.Context, j *job, ahead int) (*sharedInputs, error) {
-	in := &sharedInputs{payload: j.spec.Payload, block: -1}
-	if refs := j.spec.Inputs; refs != nil && refs.Arguments != "" {
-		key := blobstore.InputKey(refs.Namespace, refs.Arguments)
-		if err := w.caller.Reserve(int(min(blob.Ref(refs.Arguments).Size(), blobstore.MaxValue))); err != nil {
-			return nil, err
-		}
-		data, err := w.blobs.Store(storePatience).ReadAll(ctx, key, blobstore.MaxValue)
-		var args blobstore.Arguments
-		if err == nil && json.Unmarshal(data, &args) != nil {
-			err = fmt.Errorf("blob %s: %w", key, blob.ErrMalformed)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("download the payload: %w", err)
-		}
-		in.payload = args.Payload
+	payload, err := w.Payload(ctx, w.caller, j.spec)
+	if err == nil {
+		j.ended, err = w.readEnded(ctx, j)
 	}
+	if err != nil {
+		return nil, err
+	}
+	in := &sharedInputs{payload: payload, block: -1}
 	size := 0
 	for _, a := range j.spec.After {
 		reader := w.dependencyReader()

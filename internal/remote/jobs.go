@@ -77,6 +77,7 @@ type job struct {
 	secrets map[string]string
 
 	after []api.DependencyResult // set by Worker.loadInputs
+	ended *api.EndedTask         // set by Worker.loadInputs
 }
 
 // newMask returns a masker for the job's secrets. The job does not keep it, because a masker can take
@@ -86,6 +87,9 @@ func (j *job) newMask() *mask.Masker { return mask.New(slices.Collect(maps.Value
 // size returns the approximate bytes that the job adds to a response.
 func (j *job) size() int {
 	n := len(j.spec.Payload)
+	if j.ended != nil {
+		n += len(j.ended.Payload) + len(j.ended.Stderr)
+	}
 	for _, variables := range []map[string]string{j.spec.Env, j.secrets} {
 		for name, value := range variables {
 			n += len(name) + len(value)

@@ -19,6 +19,7 @@ import (
 	"github.com/mwqueue/mw/internal/keylimit"
 	"github.com/mwqueue/mw/internal/lease"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/payloadlist"
 	"github.com/mwqueue/mw/internal/retries/lookup"
 	"github.com/mwqueue/mw/internal/seal"
 	"github.com/mwqueue/mw/internal/secret"
@@ -29,7 +30,7 @@ import (
 
 // capabilities lists what remote workers support. The master assigns them no task that requires more.
 var capabilities = []string{"requires", "queue", "retry", "once", "expire", "held", "held_with", "needs", "at", "hooks", "after", task.WordArray, task.WordDrain,
-	task.WordWorkflow, task.WordAfterRetries, blobstore.Capability, secret.Capability, webhook.Capability, lease.Remote,
+	task.WordWorkflow, task.WordAfterRetries, blobstore.Capability, secret.Capability, webhook.Capability, lease.Remote, payloadlist.Capability,
 	"debounce", "constraint", "pacing", keylimit.Capability, // For handlers, these concern only the master.
 }
 
@@ -48,6 +49,7 @@ type Service struct {
 	servers  []string
 	sealKey  seal.KeyCache
 	retries  lookup.Finder
+	payloads payloadCache
 
 	registering chan struct{} // capacity 1; a lock that keeps concurrent registrations within the limits
 }
@@ -107,7 +109,7 @@ type Caller struct {
 
 // admit returns an error unless the caller may act for a worker with this registration.
 func (c Caller) admit(r task.Registration) error {
-	if err := c.Scope.Covers(auth.Scope{Queues: r.Queues, Handlers: r.Handlers, Owners: r.Owners}); err != nil {
+	if err := c.Scope.Covers(scopeOf(r)); err != nil {
 		return fmt.Errorf("%w: %w", api.ErrForbidden, err)
 	}
 	return nil
@@ -233,9 +235,12 @@ func expiredIfMissing(err error) error {
 	return err
 }
 
-// Heartbeat renews the lease, and stores the progress of the worker's jobs.
+// Heartbeat renews the lease, and stores the progress and output of the worker's jobs.
 func (w *Worker) Heartbeat(ctx context.Context, in api.Heartbeat) (out api.DrainState, err error) {
 	if w.lease.Progress, err = w.encodeProgress(ctx, in.Progress); err != nil {
+		return out, err
+	}
+	if w.lease.Output, err = w.liveOutput(ctx, in.Output); err != nil {
 		return out, err
 	}
 	registration := coordinator.CheckOp(task.WorkerPath(w.instance), coordinator.AnyVersion)
@@ -258,6 +263,7 @@ func (w *Worker) Heartbeat(ctx context.Context, in api.Heartbeat) (out api.Drain
 	if out.Draining = drain.Draining; drain.Draining && drain.HandBack > 0 {
 		out.StopIn = new(max(0, stat.Mtime.Add(time.Duration(drain.HandBack)).Sub(results[0].Stat.Mtime).Seconds()))
 	}
+	out.Substitute = (out.Draining || w.registration.Draining) && in.Lent > 0 && w.hasSubstitute(ctx)
 	return out, expiredIfMissing(err)
 }
 

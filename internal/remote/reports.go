@@ -114,7 +114,7 @@ func (w *Worker) newRecord(ctx context.Context, j *job, in api.JobReport) (task.
 	attempts.MaskRecord(mask, &r)
 	switch {
 	case j.fault != nil: // A secret was removed while the job ran, so the report cannot be masked.
-		return task.Attempt{Outcome: task.OutcomeFailed, Exit: exitCannotRun, Error: "the job's report was discarded: " + j.fault.Error()}, nil, nil
+		return task.Attempt{Outcome: task.OutcomeFailed, Exit: exitCannotRun, Error: "the job's report was discarded: " + j.fault.Error(), Permanent: in.Outcome == "done"}, nil, nil
 	case in.Outcome == "snoozed":
 		delay := max(time.Duration(in.RetryAfter), time.Millisecond)
 		r.Outcome, r.Exit, r.Again, r.Error = task.OutcomeFailed, task.ExitAgain, task.Duration(delay), fmt.Sprintf("snoozed for %v", delay)
@@ -125,6 +125,9 @@ func (w *Worker) newRecord(ctx context.Context, j *job, in api.JobReport) (task.
 	r.StdoutBytes, r.StderrBytes = int64(len(stdout)), int64(len(stderr))
 	r.Stdout, r.Stderr = guard.Tails(stdout, stderr)
 	uploads, err := w.attachBlobs(ctx, j, &r, stdout, stderr)
+	if in.Outcome == "done" && r.Outcome != task.OutcomeDone { // The result is too large. A retry would only repeat the work.
+		r.Permanent, r.Error = true, "the handler succeeded, but "+r.Error
+	}
 	return r, uploads, err
 }
 

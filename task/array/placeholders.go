@@ -13,6 +13,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/mwqueue/mw/internal/payloadlist"
 	"github.com/mwqueue/mw/internal/shellsyntax"
 	"github.com/mwqueue/mw/task"
 )
@@ -46,10 +47,13 @@ func Fill(s task.Spec, position int, value json.RawMessage) (task.Spec, error) {
 		value = json.RawMessage(number)
 	}
 	if s.Handler != "" {
-		if len(s.Payload) == 0 {
+		var err error
+		if slices.Contains(s.Requires, payloadlist.Capability) {
+			s.Payload, err = payloadlist.Select(s.Payload, value)
+		} else if len(s.Payload) == 0 {
 			s.Payload = value
 		}
-		return s, nil
+		return s, err
 	}
 	parts, err := fieldsOf(value)
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/remote"
 )
 
@@ -34,12 +35,33 @@ func (s *Server) routeRemoteWorkers() {
 		}
 		return w.Report(ctx, in.Body.Reports)
 	})
+	handle(s, api.ExpireWorker, func(c *call, ctx context.Context, in api.Name) (api.None, error) {
+		w, err := workers.Open(ctx, c.asWorker(), in.Name)
+		if err != nil {
+			return api.None{}, err
+		}
+		return acknowledge(w.Expire(ctx))
+	})
 	handle(s, api.DeregisterWorker, func(c *call, ctx context.Context, in api.Name) (api.None, error) {
 		w, err := workers.Open(ctx, c.asWorker(), in.Name)
 		if err != nil {
 			return api.None{}, err
 		}
 		return acknowledge(w.Leave(ctx))
+	})
+	handleDownload(s, api.GetPayload, func(c *call, ctx context.Context, in api.TaskPath, w *liveWriter) error {
+		t, err := c.queue.Describe(ctx, in.ID, ops.Lookups{})
+		if err != nil {
+			return err
+		}
+		if t.SpecGone {
+			return invalidf("%s has moved to the history, which keeps only payloads of up to 2 KiB", in.ID)
+		}
+		payload, err := workers.Payload(ctx, c.asWorker(), t.Spec)
+		if err == nil {
+			_, err = w.Write(payload)
+		}
+		return err
 	})
 }
 

@@ -1,0 +1,41 @@
+// Package payloadlist stores the arguments of a handler array that are too large for its values. The
+// array's payload is the list of all arguments, and moves to the blob store like any large payload. Each
+// element's value is the byte range of its argument, so that a worker need not parse the list.
+package payloadlist
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+)
+
+// Capability marks the arrays whose payload is such a list.
+const Capability = "payload_list"
+
+// Pack returns an array's payload, and the values of its elements.
+func Pack(arguments []json.RawMessage) (payload json.RawMessage, values []json.RawMessage, err error) {
+	payload = append(payload, '[')
+	for i, argument := range arguments {
+		data, err := json.Marshal(argument) // Encoding the result again does not change its length.
+		if err != nil {
+			return nil, nil, fmt.Errorf("value %d: %w", i+1, err)
+		}
+		if i > 0 {
+			payload = append(payload, ',')
+		}
+		values = append(values, fmt.Appendf(nil, "[%d,%d]", len(payload), len(payload)+len(data)))
+		payload = append(payload, data...)
+	}
+	return append(payload, ']'), values, nil
+}
+
+// Select returns a copy of the argument that an element's value refers to.
+func Select(payload, value json.RawMessage) (json.RawMessage, error) {
+	var span [2]int
+	err := json.Unmarshal(value, &span)
+	start, end := span[0], span[1]
+	if err != nil || start < 1 || end < start || end >= len(payload) || !json.Valid(payload[start:end]) {
+		return nil, fmt.Errorf("the array's payload has no argument at %.40s; submit the array again", value)
+	}
+	return slices.Clone(payload[start:end]), nil
+}
