@@ -1,6 +1,9 @@
 import uuid
 
+import django
 import pytest
+
+collect_ignore = ["test_django.py"] if django.VERSION < (6, 0) else []  # It tests the backend for django.tasks.
 
 
 def pytest_addoption(parser):

@@ -34,10 +34,11 @@ from ._errors import (
     Unavailable,
 )
 from ._executor import Executor
+from ._failure_hook import Failure, failure_hook
 from ._handle import Handle, Progress, Status, as_completed, gather
 from ._inline import inline
 from ._job import Job, current_job, middleware, progress
-from ._options import CommandOptions, Options
+from ._options import CommandOptions, FailureHook, Options
 from ._schedules import Schedule, Schedules
 from ._submit_hooks import PendingSubmit, before_submit
 from ._task import AsyncTask, Call, Task, submit_all, task
@@ -56,6 +57,8 @@ __all__ = [
     "ConfigError",
     "Error",
     "Executor",
+    "Failure",
+    "FailureHook",
     "Handle",
     "IncompatibleCall",
     "Job",
@@ -86,6 +89,7 @@ __all__ = [
     "before_submit",
     "current_job",
     "default_client",
+    "failure_hook",
     "gather",
     "inline",
     "middleware",

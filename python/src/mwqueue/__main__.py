@@ -30,6 +30,12 @@ def _seconds(text: str) -> float:
     return float(match[1]) * {"m": 60, "h": 3600}.get(match[2], 1)
 
 
+def _size(text: str) -> int:
+    if not (match := re.fullmatch(r"([1-9]\d*)([KMGT])", text)):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a size with a unit, such as 500M or 2G")
+    return int(match[1]) << 10 * " KMGT".index(match[2])
+
+
 def _label(text: str) -> tuple[str, str]:
     name, separator, value = text.partition("=")
     if not name or not separator:
@@ -68,8 +74,15 @@ def _parser() -> argparse.ArgumentParser:
     add("--label", type=_label, action="append", default=[], metavar="NAME=VALUE", help="a label for the option on")
     add("--offer", type=_offer, action="append", default=[], metavar="NAME=N", help="a resource, such as mem=16G")
     add("--allow-pickle", action="store_true", help="run the calls of mwqueue.Executor, which can contain any code")
-    add("--django", action="store_true", help="set up Django, and import the module tasks of each installed app")
+    add("--django", action="store_true", help="set up Django, and import the task modules of the installed apps")
     add("--max-tasks-per-child", type=_positive, default=0, metavar="N", help="replace a process after N tasks")
+    add(
+        "--max-memory-per-child",
+        type=_size,
+        default=0,
+        metavar="SIZE",
+        help="replace a process whose resident memory exceeds SIZE after a task, such as 500M",
+    )
     add("--grace", type=_seconds, default=5, metavar="TIME", help="kill a stopped task after TIME (default: 5s)")
     add("--drain-timeout", type=_seconds, metavar="TIME", help="stop the running tasks TIME after SIGTERM")
     add(

@@ -21,7 +21,6 @@ from ._submitter import Submission, Submitter
 from ._watcher import Watcher
 
 _MAX_REQUEST = 64 << 20
-_CHILD_PRIORITY = 1
 
 
 class Backend(Protocol):
@@ -56,13 +55,6 @@ class Backend(Protocol):
         """Release idle connections."""
 
 
-def _as_child(request: Document) -> Document:
-    """Raise the default priority, so that a lent slot runs a child before it runs another parent."""
-    if "tasks" in request:
-        return {**request, "tasks": {name: _as_child(step) for name, step in request["tasks"].items()}}
-    return {"priority": _CHILD_PRIORITY, **request}
-
-
 class HTTPBackend:
     """The backend for a cluster."""
 
@@ -73,9 +65,11 @@ class HTTPBackend:
 
     def _with_key(self, request: Document) -> Document:
         """Return a request with an idempotency key, which makes it safe to repeat after a lost response."""
+        if parent := current_parent():
+            request = parent.adopt(request)
         if "key" in request or "unique" in request:
             return request
-        if not (parent := current_parent()):
+        if not parent:
             return {**request, "key": "py-" + os.urandom(12).hex()}
         prefix = parent.child_key(encode(request))
         keys = (f"{prefix}-{number}" for number in itertools.count())
@@ -83,7 +77,7 @@ class HTTPBackend:
         # An unsuccessful child of an earlier attempt keeps its key, so its replacement needs the next key.
         while not parent.is_first_attempt and not request.get("at-most-once") and self._is_unsuccessful(key):
             key = next(keys)
-        return {**_as_child(request), "key": key}
+        return {**request, "key": key}
 
     def _is_unsuccessful(self, key: str) -> bool:
         try:

@@ -196,7 +196,7 @@ class Handle(Generic[R]):
         return iterate(self.follow_progress(interval))
 
     def logs(self, stream: Stream = "stdout") -> str:
-        """Return the output of the last attempt. A function's output is stored when its attempt ends."""
+        """Return the output of the last attempt. While a function runs, only the end is available."""
         return self._backend.http.read("GET", self._path("/output", f"&stream={stream}")).decode(errors="replace")
 
     def follow_logs(self, stream: Stream = "stdout") -> Generator[bytes, None, None]:

@@ -90,6 +90,17 @@ class _InlineBackend:
         return ref
 
     def _run(self, request: Document, steps: dict[str, Document]) -> Document:
+        ref = self._run_task(request, steps)
+        if ref["outcome"]["state"] == "failed" and (hook := request.get("on-failure-handler")):
+            outcome = ref["outcome"]
+            ended = {**outcome.get("last", {}), "handler": request["handler"], "env": request.get("env", {})}
+            ended |= {"payload": request["run"]} if "run" in request else {}
+            attempts = str(outcome.get("attempts", 1))
+            env = {"MW_ENDED_ID": ref["id"], "MW_ENDED_STATE": "failed", "MW_ENDED_ATTEMPTS": attempts}
+            self._run_task({"handler": hook, "env": env, "label": request.get("label", {}), "ended": ended}, {})
+        return ref
+
+    def _run_task(self, request: Document, steps: dict[str, Document]) -> Document:
         if request.get("handler") == _pickled.HANDLER:
             _pickled.register()
         if request.get("handler") not in handlers:
@@ -107,6 +118,7 @@ class _InlineBackend:
             "env": request.get("env", {}),
             "labels": request.get("label", {}),
             "after": after,
+            "ended": request.get("ended", {}),
         }
         job["queue"], values = request.get("queue", "default"), request.get("values")
         if "each-from" in request:
@@ -153,7 +165,7 @@ def _run_job(job: Document, retries: int) -> Document:
         if report["outcome"] == "failed" and retries > 0 and not report.get("permanent"):
             retries -= 1
         elif report["outcome"] != "snoozed":
-            return {"state": report["outcome"], "last": report}
+            return {"state": report["outcome"], "last": report, "attempts": number}
     raise Error(f"{job['handler']} snoozed {_MAX_SNOOZES} times; the inline mode does not wait between attempts")
 
 

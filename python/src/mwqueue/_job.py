@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import inspect
 import json
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass
 from datetime import datetime
@@ -113,10 +113,12 @@ class Handler:
     origin: str = ""  # where the function is defined
     retry_on: tuple[type[BaseException], ...] = (BaseException,)
     encode_result: Callable[[Any], str] = encode
+    arguments: Callable[[Job], tuple[Sequence[Any], Mapping[str, Any]]] | None = None  # decodes a job's payload
 
 
 handlers: dict[str, Handler] = {}
 middlewares: list[Callable[[Job], contextlib.AbstractContextManager[object]]] = []
+async_scopes: list[Callable[[], contextlib.AbstractAsyncContextManager[object]]] = []  # wrap each async job
 
 M = TypeVar("M", bound=Callable[[Job], Iterator[None]])
 

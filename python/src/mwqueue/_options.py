@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import difflib
 from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Protocol, TypedDict
 
@@ -21,6 +22,13 @@ class HasID(Protocol):
 
 
 Dependencies = str | HasID | Iterable[str | HasID]
+
+
+@dataclass(frozen=True)
+class FailureHook:
+    """A reference to a function with the decorator `failure_hook`, by its name "module.function"."""
+
+    handler: str
 
 
 class Options(TypedDict, total=False):
@@ -54,7 +62,7 @@ class Options(TypedDict, total=False):
     on: Mapping[str, str]
     env: Mapping[str, str]
     secrets: Mapping[str, str]
-    on_failure: str
+    on_failure: str | FailureHook
     on_success: str
     webhook: str
     max_running: int
@@ -124,6 +132,10 @@ def to_fields(options: Mapping[str, Any], allowed: type = Options) -> Document:
             if not isinstance(value, Mapping):
                 raise TypeError(f'labels must be a mapping such as {{"tenant": "acme"}}, not {value!r}')
             value = dict(value)
+        elif name == "on_failure" and isinstance(value, FailureHook):
+            name, value = "on_failure_handler", value.handler
+        elif name == "on_failure" and not isinstance(value, str):
+            raise TypeError(f"on_failure must be a command line, or have @mwqueue.failure_hook, but is {value!r}")
         elif name in ("key", "unique") and not value:
             raise ValueError(f"{name} must not be empty")
         fields[_FIELDS.get(name) or name.replace("_", "-")] = value

@@ -30,6 +30,11 @@ def describe_exception(error: BaseException) -> tuple[str, str]:
     return f"{name}: {str(details)[:_MAX_MESSAGE]}", _SEPARATOR + text
 
 
+def traceback_in(stderr: str) -> str:
+    """Return the traceback at the end of an attempt's stderr, if there is one."""
+    return stderr.rpartition(_SEPARATOR)[2] if _SEPARATOR in stderr else ""
+
+
 def task_error(task_id: str, state: str, attempt: Document, message: str = "") -> TaskError:
     """Return the exception for a task that did not succeed, given its last attempt."""
     stderr = wire_bytes(attempt.get("stderr")).decode(errors="replace")

@@ -11,16 +11,19 @@ from collections.abc import Callable, Iterable, Iterator
 from contextvars import ContextVar
 from typing import TypeVar
 
+from ._http import Document
+
 T = TypeVar("T")
 
 
 class Parent:
     """The waits and the children of one attempt. It is safe to use from threads."""
 
-    def __init__(self, identity: str, attempt: int, set_waiting: Callable[[bool], None]) -> None:
-        self.is_first_attempt = attempt == 1
+    def __init__(self, job: Document, set_waiting: Callable[[bool], None]) -> None:
+        # An element's attempt number does not count its lost attempts.
+        self.is_first_attempt = job["attempt"] == 1 and "index" not in job
         self.pid = os.getpid()
-        self._identity, self._set_waiting = identity, set_waiting
+        self._job, self._set_waiting = job, set_waiting
         self._lock = threading.RLock()  # The garbage collector can end a wait while the lock is held.
         self._waits = 0
         self._children = Counter[str]()  # by digest
@@ -33,9 +36,23 @@ class Parent:
             if was_waiting != (self._waits > 0):
                 self._set_waiting(not was_waiting)
 
+    def adopt(self, request: Document) -> Document:
+        """Return a task or workflow request that names this job as its parent."""
+        job = self._job
+        if "depth" in job:
+            parent = f"{job['task']}.{job['index']}" if "index" in job else job["task"]
+            return {**request, "parent": parent, "depth": job["depth"] + 1}
+        # A 1.1.0 master rejects these fields. Without a priority, its lent slots would fill up with parents.
+        if "key" in request or "unique" in request:
+            return request
+        if "tasks" in request:
+            return {**request, "tasks": {name: {"priority": 1, **step} for name, step in request["tasks"].items()}}
+        return {"priority": 1, **request}
+
     def child_key(self, request: str) -> str:
         """Return an idempotency key that is the same in every attempt. Equal requests get different keys."""
-        digest = hashlib.sha256(f"{self._identity}/{request}".encode()).hexdigest()[:32]
+        identity = f"{self._job['idempotency_key']}/{self._job.get('index', 0)}"
+        digest = hashlib.sha256(f"{identity}/{request}".encode()).hexdigest()[:32]
         with self._lock:
             self._children[digest] += 1
             return f"py-{digest}-{self._children[digest]}"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import builtins
+import importlib
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal, Protocol
@@ -67,8 +68,10 @@ class Schedules:
         """Create or replace a schedule.
 
         `cron` is a cron expression, or a text such as "@every 10m". `work` is the result of
-        `Task.prepare`, a `Workflow` or a command line.
+        `Task.prepare` or `mwqueue.django.prepare`, a `Workflow` or a command line.
         """
+        if hasattr(work, "enqueue"):  # a function of django.tasks, without arguments
+            work = importlib.import_module("mwqueue.django").prepare(work)
         if not isinstance(work, str) and not hasattr(work, "_schedule_fields"):
             raise TypeError(f"cannot schedule {work!r}: pass task.prepare(...), a Workflow or a command line")
         fields = {"task": {"run": work}} if isinstance(work, str) else work._schedule_fields()

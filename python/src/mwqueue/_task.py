@@ -180,7 +180,12 @@ def task(
         if (other := handlers.get(result.handler)) and other.origin != origin:
             raise ValueError(f"the handler name {result.handler!r} is already used by {other.origin}")
         handlers[result.handler] = Handler(
-            result._run, is_async, origin, (*retried, IncompatibleCall), result._signature.encode_result
+            result._run,
+            is_async,
+            origin,
+            (*retried, IncompatibleCall),
+            result._signature.encode_result,
+            result._signature.from_payload,
         )
         return result
 

@@ -9,33 +9,41 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import os
+import inspect
+import json
+import logging
+import sys
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
-import django
+from django.apps import apps
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
-from django.db import close_old_connections
 from django.tasks.backends.base import BaseTaskBackend
 from django.tasks.base import Task, TaskContext, TaskError, TaskResult, TaskResultStatus
 from django.tasks.exceptions import TaskResultDoesNotExist
 from django.tasks.signals import task_enqueued, task_finished, task_started
 from django.utils import timezone
 from django.utils.json import normalize_json
-from django.utils.module_loading import autodiscover_modules, import_string
+from django.utils.module_loading import import_string
 
-from ._client import Client, default_client
-from ._errors import NotFound
+from ._attempt import FailedFinally
+from ._client import Client, default_client, json_decoder
+from ._errors import APIError, NotFound, ResultError
 from ._http import Document
-from ._job import Handler, Job, handlers, middlewares
+from ._job import Handler, Job, handlers
 from ._options import to_fields
 from ._outcome import describe_exception, task_error
+from ._task import Call
+from ._worker.django_setup import is_discoverable, setup_worker
 
-__all__ = ["Backend"]
+__all__ = ["Backend", "prepare", "setup_worker"]
 
 _CONNECTION_OPTIONS = ("url", "token", "ca_file")
+
+# The history drops a large spec, but keeps its labels. This label holds what `get_result` needs.
+_LABEL, _LABEL_THRESHOLD = "django-task", 1024
 
 
 class Backend(BaseTaskBackend):  # type: ignore[misc]
@@ -62,11 +70,20 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
     def validate_task(self, task: Task) -> None:
         """Validate a task, and register it for workers. Django calls this method for every new task."""
         super().validate_task(task)
-        handlers.setdefault(task.module_path, Handler(functools.partial(_run, task), origin=task.module_path))
+        handler = Handler(functools.partial(_run, task), origin=task.module_path, arguments=_arguments)
+        handlers.setdefault(task.module_path, handler)
 
     def enqueue(self, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]) -> TaskResult:
         """Store a task durably. It does not wait for the current database transaction."""
+        request = self._request(task, args, kwargs, timezone.now().astimezone().isoformat())
+        result = _new_result(task, self.client._submit(request, lambda *_: None).id, request["run"])
+        task_enqueued.send(type(self), task_result=result)
+        return result
+
+    def _request(self, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any], now: str | None) -> Document:
         self.validate_task(task)
+        if apps.ready:
+            _check_discoverable(task.func.__module__)
         run_after = task.run_after.astimezone().isoformat() if task.run_after else None
         payload = {
             "args": normalize_json(args),
@@ -74,13 +91,15 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
             "backend": self.alias,
             "priority": int(task.priority),
             "run_after": run_after,
-            "enqueued_at": timezone.now().astimezone().isoformat(),
+            "enqueued_at": now,
         }
         fields = {"handler": task.module_path, "run": payload, "queue": task.queue_name, "priority": int(task.priority)}
         request = self._fields | fields | ({"at": run_after} if run_after else {})
-        result = _new_result(task, self.client._submit(request, lambda *_: None).id, payload)
-        task_enqueued.send(type(self), task_result=result)
-        return result
+        text = json.dumps(request, default=str)
+        if len(text) + 5 * sum(map(text.count, "<>&")) > _LABEL_THRESHOLD:  # The server escapes these characters.
+            summary = json.dumps([task.module_path, self.alias, int(task.priority), run_after, now])
+            request["label"] = request.get("label", {}) | {_LABEL: summary}
+        return request
 
     def get_result(self, result_id: str) -> TaskResult:
         """Return the current state of a task, from any process."""
@@ -90,17 +109,60 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
         except (ValueError, NotFound):
             raise TaskResultDoesNotExist(result_id) from None
         spec, task = details["spec"], None
-        payload = spec.get("payload")
+        handler, payload = spec.get("handler"), spec.get("payload")
+        if payload is None and (summary := spec.get("labels", {}).get(_LABEL)) and "hook_of" not in spec:
+            handler, *values = json.loads(summary)
+            payload = dict(zip(("backend", "priority", "run_after", "enqueued_at"), values, strict=True))
         if isinstance(payload, dict) and "enqueued_at" in payload:
             with contextlib.suppress(ImportError):
-                task = import_string(spec["handler"])
+                task = import_string(handler)
         if not isinstance(task, Task):
             raise TaskResultDoesNotExist(f"{result_id} is not a Django task of this project, or its arguments are gone")
+        payload["enqueued_at"] = payload["enqueued_at"] or details["submitted"]
         result = _new_result(_as_enqueued(task, payload, spec.get("queue", "default")), handle.id, payload)
         _apply_attempts(result, details)
         if result.status == TaskResultStatus.SUCCESSFUL:
             _update(result, _return_value=handle.result())
         return result
+
+
+def prepare(task: Task, /, *args: Any, **kwargs: Any) -> Call[Any]:
+    """Bind the arguments of a `django.tasks` function, for `Schedules.put`."""
+    if not isinstance(task, Task) or not isinstance(backend := task.get_backend(), Backend):
+        raise TypeError(f"{task!r} is not a django.tasks function whose backend is mwqueue.django.Backend")
+    context = [None] if task.takes_context else []
+    inspect.signature(task.func, follow_wrapped=False).bind(*context, *args, **kwargs)
+    return Call(backend._request(task, args, kwargs, None), json_decoder(Any))
+
+
+class _LargeResult(TaskResult):  # type: ignore[misc]
+    """A result that downloads its arguments on first use, because `refresh` does not need them."""
+
+    def __post_init__(self) -> None:
+        for name in "args", "kwargs":
+            object.__delattr__(self, name)
+
+    def __getattr__(self, name: str) -> Any:
+        if name in ("args", "kwargs"):
+            try:
+                payload = self.task.get_backend().client.request("GET", f"/v1/tasks/{self.id}/payload")
+            except APIError as error:
+                raise ResultError(f"cannot read the arguments of {self.id}: {error}") from error
+            _update(self, args=payload["args"], kwargs=payload["kwargs"])
+        return object.__getattribute__(self, name)
+
+    def __repr__(self) -> str:
+        return f"<TaskResult {self.id} {self.status}>"
+
+
+@functools.cache
+def _check_discoverable(module: str) -> None:
+    if not is_discoverable(module, getattr(sys.modules.get(module), "__file__", None) or ""):
+        logging.getLogger("mwqueue.django").warning(
+            "worker --django does not find the tasks in %s by itself; "
+            "they wait unless an app imports that module, or the worker's command line names it",
+            module,
+        )
 
 
 @functools.cache
@@ -121,7 +183,7 @@ def _as_enqueued(task: Task, payload: Document, queue: str) -> Task:
 
 
 def _new_result(task: Task, task_id: str, payload: Document) -> TaskResult:
-    return TaskResult(
+    return (TaskResult if "args" in payload else _LargeResult)(
         task=task,
         id=task_id,
         status=TaskResultStatus.READY,
@@ -129,8 +191,8 @@ def _new_result(task: Task, task_id: str, payload: Document) -> TaskResult:
         started_at=None,
         last_attempted_at=None,
         finished_at=None,
-        args=payload["args"],
-        kwargs=payload["kwargs"],
+        args=payload.get("args"),
+        kwargs=payload.get("kwargs"),
         backend=payload["backend"],
         errors=[],
         worker_ids=[],
@@ -168,43 +230,34 @@ def _apply_attempts(result: TaskResult, details: Document) -> None:
         _update(result, started_at=_parse_time(starts[0]), last_attempted_at=_parse_time(starts[-1]))
 
 
+def _arguments(job: Job) -> tuple[Sequence[Any], Mapping[str, Any]]:
+    return job.payload["args"], job.payload["kwargs"]
+
+
 def _run(task: Task, job: Job) -> Any:
     task = _as_enqueued(task, job.payload, job.queue)
     result, sender, now = _new_result(task, job.task_id, job.payload), type(task.get_backend()), timezone.now()
     _update(result, status=TaskResultStatus.RUNNING, started_at=now, last_attempted_at=now)
+    if not result.enqueued_at:  # A schedule has submitted the task.
+        _update(result, enqueued_at=_parse_time(job._job.get("scheduled_at")) or now)
     result.worker_ids.extend([""] * (job.attempt - 1) + [job.worker])  # A job does not name its earlier workers.
     task_started.send(sender, task_result=result)
     context = [TaskContext(task_result=result)] if task.takes_context else []
+    has_returned = False
     try:
-        value = normalize_json(task.call(*context, *result.args, **result.kwargs))
+        value = task.call(*context, *result.args, **result.kwargs)
+        has_returned = True
+        value = normalize_json(value)
     except BaseException as error:
+        if has_returned:
+            error.add_note("The function succeeded and is not retried. Return a value that JSON can represent.")
         message, traceback = describe_exception(error)
         result.errors.append(_task_error(job.task_id, "failed", {"error": message, "stderr": traceback}))
         _update(result, status=TaskResultStatus.FAILED, finished_at=timezone.now())
         task_finished.send(sender, task_result=result)
+        if has_returned:
+            raise FailedFinally(error) from None
         raise
     _update(result, status=TaskResultStatus.SUCCESSFUL, finished_at=timezone.now(), _return_value=value)
     task_finished.send(sender, task_result=result)
     return value
-
-
-@contextlib.contextmanager
-def _database_connections(job: Job) -> Any:
-    """Drop broken and expired database connections around a job, as Django does around a request."""
-    if handlers[job.handler].is_async:  # Django forbids access to connections on an event loop.
-        yield
-        return
-    close_old_connections()
-    try:
-        yield
-    finally:
-        close_old_connections()
-
-
-def setup_worker() -> None:
-    """Prepare a worker's child process, for the flag `--django`."""
-    if not os.environ.get("DJANGO_SETTINGS_MODULE"):
-        raise ImproperlyConfigured("--django needs DJANGO_SETTINGS_MODULE, such as mysite.settings")
-    middlewares.append(_database_connections)
-    django.setup()
-    autodiscover_modules("tasks")

@@ -1,7 +1,7 @@
 """A child process, which imports the task modules and runs jobs.
 
-The supervisor sends one JSON object per line: a job, or {"stop": ID}. The child sends "ready" or
-"fatal" once, and then "progress", "wait" and "report" messages.
+The supervisor sends one JSON object per line: a job, a "stop" or a "log" message. The child sends "ready"
+or "fatal" once, and then "progress", "output", "wait", "sigterm" and "report" messages.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ import importlib
 import json
 import logging
 import os
+import resource
 import signal
 import socket
 import sys
@@ -23,30 +24,35 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 
 from .. import _pickled
-from .._attempt import Attempt, Tee
+from .._attempt import Attempt
 from .._errors import Stopped
 from .._http import Document
 from .._job import Job, handlers
+from .._output import Tee, captured
 from .._parent import Parent
+from .failure_log import log_exception, log_failure
 from .settings import LOG_FORMAT, Settings
+from .sigterm import SigtermMonitor
 
 STOP_SIGNAL = signal.SIGUSR1
+_OUTPUT_INTERVAL = 1.0
 
 
 class _Channel:
-    def __init__(self, descriptor: int) -> None:
+    def __init__(self, descriptor: int, max_memory: int) -> None:
         self._socket = socket.socket(fileno=descriptor)
         self._socket.set_inheritable(False)
         self._lock = threading.Lock()
         self._pid = os.getpid()
+        self._max_memory = max_memory
+        self._running: dict[str, tuple[Document, Attempt]] = {}
+        self.sigterm = SigtermMonitor(lambda is_harmful: self.send(sigterm=is_harmful))
 
     def messages(self) -> Iterable[Document]:
         return map(json.loads, self._socket.makefile("rb"))
 
     def send(self, **message: object) -> None:
         if os.getpid() != self._pid:  # The task has forked.
-            if "report" in message:
-                os._exit(0)
             return
         # One line break before the message ends a line that an exception has cut off.
         data = b"\n%b\n" % json.dumps(message).encode()
@@ -60,8 +66,39 @@ class _Channel:
         def set_waiting(waiting: bool) -> None:
             self.send(wait={"id": job["id"], "waiting": waiting})
 
-        parent = Parent(f"{job['idempotency_key']}/{job.get('index', 0)}", job["attempt"], set_waiting)
-        return Attempt(Job(job, report_progress, parent))
+        attempt = Attempt(Job(job, report_progress, Parent(job, set_waiting)))
+        self._running[job["id"]] = job, attempt
+        return attempt
+
+    def report(self, job_id: str, report: Document) -> None:
+        if os.getpid() != self._pid:
+            os._exit(0)
+        job, attempt = self._running.pop(job_id)
+        self.sigterm.check()
+        if attempt.error:
+            log_exception(job, attempt, report["error"])
+            attempt.error = None  # Its traceback holds the function's local variables.
+        if self._max_memory and (used := _resident_bytes()) > self._max_memory:
+            self.send(report={**report, "id": job_id}, excess_memory=used)
+        else:
+            self.send(report={**report, "id": job_id})
+
+    def monitor(self) -> None:
+        """Forward signals and the output of the running jobs, until the channel closes."""
+        with contextlib.suppress(ConnectionError):
+            while True:
+                self.sigterm.wait(_OUTPUT_INTERVAL)
+                for job_id, (_, attempt) in self._running.copy().items():
+                    if update := attempt.output.take_update():
+                        self.send(output={"id": job_id, "update": update})
+
+
+def _resident_bytes() -> int:
+    try:
+        with open("/proc/self/statm", "rb") as file:
+            return int(file.read().split()[1]) * resource.getpagesize()
+    except OSError:  # Only the peak is available.
+        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * (1 if sys.platform == "darwin" else 1024)
 
 
 class _SerialRunner:
@@ -92,7 +129,7 @@ class _SerialRunner:
             self._stop = None
         except (Stopped, asyncio.CancelledError) as error:
             report = attempt.failure(error)
-        self._channel.send(report={**report, "id": job["id"]})
+        self._channel.report(job["id"], report)
 
 
 def _raise_stopped() -> None:
@@ -123,7 +160,7 @@ class _ConcurrentRunner:
         def report(task: asyncio.Task[Document]) -> None:
             del self._tasks[job_id]
             fields = attempt.failure(Stopped()) if task.cancelled() else task.result()
-            self._channel.send(report={**fields, "id": job_id})
+            self._channel.report(job_id, fields)
 
         self._tasks[job_id] = self._loop.create_task(attempt.arun())
         self._tasks[job_id].add_done_callback(report)
@@ -137,7 +174,7 @@ class _ConcurrentRunner:
                 _raise_in_thread(threading.get_ident(), None)
         except Stopped as error:
             report = attempt.failure(error)
-        self._channel.send(report={**report, "id": job_id})
+        self._channel.report(job_id, report)
 
     def _stop(self, job_id: str) -> None:
         self._loop.call_soon_threadsafe(lambda: job_id in self._tasks and self._tasks[job_id].cancel())
@@ -158,7 +195,7 @@ def _exit_with_supervisor(lifeline: int) -> None:
 
 def _load(settings: Settings) -> None:
     if settings.django:
-        importlib.import_module("mwqueue.django").setup_worker()
+        importlib.import_module("mwqueue._worker.django_setup").setup_worker()
     for module in settings.modules:
         importlib.import_module(module)
     if settings.allow_pickle:
@@ -169,13 +206,14 @@ def _load(settings: Settings) -> None:
 
 def main() -> None:
     """Serve the supervisor until it closes the channel."""
-    channel, lifeline, settings = _Channel(int(sys.argv[1])), int(sys.argv[2]), Settings(**json.loads(sys.argv[3]))
+    settings = Settings(**json.loads(sys.argv[3]))
+    channel, lifeline = _Channel(int(sys.argv[1]), settings.max_memory_per_child), int(sys.argv[2])
     del sys.argv[1:]
     os.set_inheritable(lifeline, False)
     threading.Thread(target=_exit_with_supervisor, args=(lifeline,), daemon=True).start()
-    # Service managers send SIGTERM to every process, but only the supervisor may stop jobs.
-    signal.signal(signal.SIGTERM, lambda *_: None)
-    os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
+    channel.sigterm.install()
+    threading.Thread(target=channel.monitor, daemon=True).start()
+    os.register_at_fork(after_in_child=lambda: captured.set(None))
     sys.stdout, sys.stderr = Tee("stdout", sys.stdout), Tee("stderr", sys.stderr)
     try:
         _load(settings)
@@ -184,8 +222,12 @@ def main() -> None:
         channel.send(fatal=f"{error} in {os.getcwd()} or PYTHONPATH" if is_missing else traceback.format_exc())
         return
     logging.basicConfig(level=settings.log_level, format=LOG_FORMAT)  # unless the modules have configured logging
+    channel.sigterm.install()  # The modules may have set a handler, but only the supervisor may stop jobs.
     runner = _SerialRunner(channel) if settings.pool == "process" else _ConcurrentRunner(channel)
     channel.send(ready=sorted(handlers))
     with contextlib.suppress(ConnectionError):
         for message in channel.messages():
-            runner.handle(message)
+            if "log" in message:
+                log_failure(message, message["log"])
+            else:
+                runner.handle(message)

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from typing import Any
 
 from .._errors import APIError
-from .._http import Document, Interrupted, Transport
+from .._http import Abort, Document, Interrupted, Transport
 from .pool import Pool
 
 log = logging.getLogger("mwqueue.worker")
@@ -25,6 +25,7 @@ _MAX_REPORT_BYTES = 4 << 20
 _MAX_FETCH_BYTES = 64 << 10  # Larger results can be rejected, so they do not travel in a fetch.
 _LINGER, _BACKLOG_LINGER = 0.003, 0.02
 _PROGRESS_INTERVAL = 0.2
+_FAILOVER_TIMEOUT = 3.0  # the timeout of a heartbeat's first attempt, if there are other masters
 
 
 class LeaseExpired(Exception):
@@ -38,18 +39,27 @@ class Caller:
         self._transport = transport
         self._loop = asyncio.get_running_loop()
         self._requests: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
+        self._first_attempt = Abort()
         threading.Thread(target=self._serve, daemon=True).start()
 
     def close(self) -> None:
         """End the thread after its current request."""
         self._requests.put(None)
 
-    async def call(self, method: str, path: str, body: Callable[[], Document | None], timeout: float) -> Document:
+    def restart(self) -> None:
+        """Repeat the current request. Only its first attempt is aborted, so that a slow upload can finish."""
+        self._first_attempt.set()
+
+    async def call(
+        self, method: str, path: str, body: Callable[[], Document | None], timeout: float, first_timeout: float = 0
+    ) -> Document:
         """Repeat a request until a master responds. `body` is called for each attempt."""
-        failures = 0
+        failures, self._first_attempt = 0, Abort()
         while True:
             try:
-                return await self._once(method, path, body(), timeout)
+                if failures:
+                    return await self._once(method, path, body(), timeout, None)
+                return await self._once(method, path, body(), first_timeout or timeout, self._first_attempt)
             except APIError as error:
                 if error.code == "lease_expired":
                     raise LeaseExpired from None
@@ -63,7 +73,9 @@ class Caller:
                 log.warning("cannot reach mw at %s: %s; retrying", self._transport.login.url, cause)
             await asyncio.sleep(min(1.0, 0.01 * 2 ** min(failures, 10)))
 
-    def _once(self, method: str, path: str, body: Document | None, timeout: float) -> asyncio.Future[Document]:
+    def _once(
+        self, method: str, path: str, body: Document | None, timeout: float, abort: Abort | None
+    ) -> asyncio.Future[Document]:
         future: asyncio.Future[Document] = self._loop.create_future()
 
         def resolve(setter: Callable[[Any], None], value: object) -> None:
@@ -72,7 +84,7 @@ class Caller:
 
         def request() -> None:
             try:
-                with self._transport.open(method, path, body, timeout) as response:
+                with self._transport.open(method, path, body, timeout, abort) as response:
                     document = json.loads(response.raw.read() or b"{}")
                 self._loop.call_soon_threadsafe(resolve, future.set_result, document)
             except Exception as error:
@@ -94,6 +106,9 @@ class Lease:
         self._transport, self._pool, self._slots = transport, pool, slots
         self._path, self._ttl = f"/remote-workers/{registration['instance']}", registration["ttl"]
         self._renewed = sent
+        self.instance: str = registration["instance"]
+        self._shutdown = asyncio.Event()
+        self._strands_children = False  # The worker is draining, and no other worker can run its tasks.
         self._held: set[str] = set()
         self._stopping: set[str] = set()
         self._reports: list[Document] = []
@@ -103,11 +118,12 @@ class Lease:
         self._draining = self._lingering = False
         self._deadline: asyncio.TimerHandle | None = None
 
-    async def run(self, shutdown: asyncio.Event) -> None:
-        """Serve until `shutdown` is set and all jobs are reported. Raises `LeaseExpired`."""
+    async def run(self) -> None:
+        """Serve until `drain` is called and all jobs are reported. Raises `LeaseExpired`."""
         callers = [Caller(self._transport) for _ in range(3)]
-        loops = self._heartbeats(callers[0]), self._fetches(callers[1]), self._send_reports(callers[2])
-        tasks = [asyncio.create_task(each) for each in (*loops, self._watch_expiry(), self._drain(shutdown))]
+        loops = self._heartbeats(*callers), self._fetches(callers[1]), self._send_reports(callers[2])
+        watches = self._watch_expiry(), self._watch_parents(), self._drain()
+        tasks = [asyncio.create_task(each) for each in (*loops, *watches)]
         try:
             done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             for task in tasks:
@@ -124,6 +140,16 @@ class Lease:
             for caller in callers:
                 caller.close()
 
+    def drain(self) -> None:
+        """Accept no more jobs."""
+        self._shutdown.set()
+
+    def kill_jobs(self) -> None:
+        """Kill the jobs of an expired lease."""
+        self._pool.return_queued()
+        for job_id in list(self._held):
+            self._pool.stop(job_id, "revoked", immediately=True)
+
     def report(self, report: Document) -> None:
         """Queue a job's report."""
         if report["outcome"] == "revoked":
@@ -136,7 +162,7 @@ class Lease:
                 self._all_finished.set()
 
     def send_heartbeat_soon(self) -> None:
-        """Publish new progress or a new number of lent slots."""
+        """Publish new progress, new output or a new number of lent slots."""
         self._has_news.set()
 
     def _release(self, job_id: str) -> None:
@@ -145,8 +171,8 @@ class Lease:
         if not self._held:
             self._is_idle.set()
 
-    async def _drain(self, shutdown: asyncio.Event) -> None:
-        await shutdown.wait()
+    async def _drain(self) -> None:
+        await self._shutdown.wait()
         self._draining = True
         self._has_news.set()
         self._pool.return_queued()
@@ -161,21 +187,51 @@ class Lease:
             await asyncio.sleep(remaining)
         raise LeaseExpired
 
-    async def _heartbeats(self, caller: Caller) -> None:
-        sent = 0.0
+    async def _watch_parents(self) -> None:
+        """Interrupt the jobs that keep a drain waiting for tasks that the drain keeps from running."""
+        step, waited = 0.25, 0.0
+        while True:
+            await asyncio.sleep(step)
+            if not self._strands_children:
+                waited = 0
+            elif self._pool.only_waits and (waited := waited + step) >= self._ttl / 2:
+                log.warning("stopping the tasks that wait for other tasks, because no other worker replaces this one")
+                self._pool.stop_all("interrupted")
+                waited = 0
+
+    async def _heartbeats(self, caller: Caller, *others: Caller) -> None:
+        sent, lent, with_output, has_substitute = 0.0, 0, True, False
+        timeout = self._ttl / 3
+        first_timeout = min(timeout, _FAILOVER_TIMEOUT) if len(self._transport.masters) > 1 else timeout
 
         def body() -> Document:
-            nonlocal sent
-            sent = time.monotonic()
+            nonlocal sent, lent
+            sent, lent = time.monotonic(), self._pool.lent_slots
             self._has_news.clear()
             progress = list(self._pool.progress.values())[:400]
-            return {"draining": self._draining, "lent": self._pool.lent_slots, "progress": progress}
+            fields = {"draining": self._draining, "lent": lent, "progress": progress}
+            return {**fields, "output": output} if with_output and (output := self._pool.live_output()) else fields
 
         while True:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(min(self._ttl / 4, 5)):
                     await self._has_news.wait()
-            state = await caller.call("POST", self._path + "/heartbeat", body, self._ttl / 3)
+            started = time.monotonic()
+            try:
+                state = await caller.call("POST", self._path + "/heartbeat", body, timeout, first_timeout)
+            except APIError as error:
+                if error.status not in (400, 413) or not with_output:
+                    raise
+                log.info("output appears only when a task ends, because the master has rejected it: %s", error)
+                with_output = False
+                self._has_news.set()
+                continue
+            if sent - started >= first_timeout:  # The other requests may still wait for a frozen master.
+                for other in others:
+                    other.restart()
+            if lent:
+                has_substitute = state.get("substitute", False)
+            self._strands_children = (self._draining or state["draining"]) and not has_substitute
             self._renewed = sent
             if self._deadline:
                 self._deadline.cancel()

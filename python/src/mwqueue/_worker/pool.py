@@ -6,11 +6,15 @@ import asyncio
 import logging
 import signal
 import time
+from collections import Counter, deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from typing import Protocol
 
 from .._http import Document
 from .._options import format_duration
+from .._outcome import traceback_in
+from .._output import Output
 from .process import Process
 from .settings import Settings, WorkerError
 
@@ -20,6 +24,24 @@ _MAX_QUEUED_SECONDS = 1.0  # After this time, another worker may have a free slo
 _LEND_DELAY = 0.02  # A shorter wait keeps its slot.
 _SPARE_SECONDS = 30.0  # Processes that were started for lent slots exit this long after the last loan.
 _MAX_LOANS_PER_SLOT = 16  # the master's limit
+_MAX_SIGTERMS = 3  # After this many, a task probably signals its own process group.
+_LIVE_OUTPUT_BYTES, _LIVE_OUTPUT_JOBS = 64 << 10, 400  # the master's limits
+
+
+class Listener(Protocol):
+    """Receives the events of a pool."""
+
+    def on_report(self, report: Document) -> None:
+        """A job has ended. Each job has exactly one report."""
+
+    def on_status_change(self) -> None:
+        """The progress, the output or the number of lent slots has changed."""
+
+    def on_processes_change(self) -> None:
+        """A child has started or exited."""
+
+    def on_handlers_change(self) -> None:
+        """A child has loaded code that lacks one of the previous handlers."""
 
 
 @dataclass(eq=False)
@@ -32,6 +54,9 @@ class _Job:
     stop_reason: str | None = None
     timer: asyncio.TimerHandle | None = None
     lend_timer: asyncio.TimerHandle | None = None
+    output: Output | None = None
+    got_sigterm: bool = False  # A failure may be the effect of a shutdown.
+    is_cut_short: bool = False  # A success may be the effect too.
 
 
 @dataclass(eq=False)
@@ -40,20 +65,16 @@ class _Child:
     ready: bool = False
     retiring: bool = False  # The child gets no more jobs, and has been replaced.
     killed: bool = False
+    handlers: frozenset[str] = frozenset()
     started_jobs: int = 0
     jobs: set[_Job] = field(default_factory=set)
 
 
 class Pool:
-    """Runs jobs in child processes. It passes exactly one report per job to `on_report`.
+    """Runs jobs in child processes."""
 
-    It calls `on_change` when `progress` or `lent_slots` changes.
-    """
-
-    def __init__(
-        self, settings: Settings, on_report: Callable[[Document], None], on_change: Callable[[], None]
-    ) -> None:
-        self._settings, self._on_report, self._on_change = settings, on_report, on_change
+    def __init__(self, settings: Settings, listener: Listener) -> None:
+        self._settings, self._listener = settings, listener
         self._loop = asyncio.get_running_loop()
         self._is_serial = settings.pool == "process"
         self._children: dict[Process, _Child] = {}
@@ -63,9 +84,12 @@ class Pool:
         self._return_timer: asyncio.TimerHandle | None = None
         self._closed = self._loop.create_future()
         self._closing = False
-        self._handlers: asyncio.Future[list[str]] = self._loop.create_future()
+        self._started: asyncio.Future[None] = self._loop.create_future()
         self._waiting: dict[_Job, bool] = {}  # the jobs that wait for tasks, and whether each has lent its slots
         self._spare_timer: asyncio.TimerHandle | None = None
+        self._unlogged: deque[Document] = deque(maxlen=100)  # failures for the application's logging handlers
+        self._sigterms = Counter[str]()  # by idempotency key
+        self.handlers = frozenset[str]()
         self.lent_slots = 0
         self.progress: dict[str, Document] = {}
 
@@ -79,11 +103,27 @@ class Pool:
         """Whether jobs are waiting for a slot."""
         return bool(self._queued)
 
-    async def start(self) -> list[str]:
-        """Start the children, and return the names of their handlers once all of them are ready."""
+    @property
+    def only_waits(self) -> bool:
+        """Whether there are jobs, and all of them are waiting for other tasks."""
+        return 0 < len(self._jobs) == len(self._waiting)
+
+    @property
+    def process_groups(self) -> list[int]:
+        """The process groups of the children."""
+        return [process.pid for process in self._children]
+
+    def live_output(self) -> list[Document]:
+        """Return the latest output of the running jobs, for a heartbeat."""
+        jobs = [(job_id, job.output) for job_id, job in self._jobs.items() if job.output and "index" not in job.fields]
+        del jobs[_LIVE_OUTPUT_JOBS:]
+        return [{"id": job_id, **output.tails(_LIVE_OUTPUT_BYTES // len(jobs))} for job_id, output in jobs]
+
+    async def start(self) -> None:
+        """Start the children, and wait until all of them are ready."""
         for _ in range(self._settings.concurrency if self._is_serial else 1):
             self._spawn()
-        return await self._handlers
+        await self._started
 
     async def close(self) -> None:
         """Let the idle children exit, and kill the others."""
@@ -149,11 +189,12 @@ class Pool:
             self._start_failed(f"cannot start a child process: {error}")
         else:
             self._children[process] = _Child(process)
+            self._listener.on_processes_change()
 
     def _start_failed(self, message: str) -> None:
-        if not self._handlers.done():
+        if not self._started.done():
             self._closing = True
-            self._handlers.set_exception(WorkerError(message))
+            self._started.set_exception(WorkerError(message))
         elif not self._closing:
             log.error("%s; retrying in 1 s", message)
             self._loop.call_later(1, self._spawn)
@@ -181,11 +222,10 @@ class Pool:
         self.lent_slots += sum(job.slots for job in lenders)
         if before < limit <= self.lent_slots:
             log.warning(
-                "waiting tasks have lent %d slots, so this worker receives no further Python tasks; "
-                "give child tasks a higher priority than their parents, or their own queue and workers",
+                "waiting tasks have lent %d slots, so this worker receives only child tasks",
                 self.lent_slots,
             )
-        self._on_change()
+        self._listener.on_status_change()
 
     def _stop_waiting(self, job: _Job) -> None:
         """Reclaim the job's slots. The pool can then exceed its slots until a job finishes."""
@@ -195,7 +235,7 @@ class Pool:
             return
         if self._waiting.pop(job):
             self.lent_slots -= job.slots
-            self._on_change()
+            self._listener.on_status_change()
         self._lend_slots()
         if self._spare_timer:
             self._spare_timer.cancel()
@@ -205,14 +245,20 @@ class Pool:
         children = sorted(self._active_children(), key=lambda child: (not child.jobs, not child.ready))
         for child in children[self._settings.concurrency + len(self._waiting) :]:
             child.retiring = True
-            if not child.jobs:
-                self._retire(child)
+            self._recycle(child)
 
     def _dispatch(self) -> None:
+        while self._unlogged and (child := self._available_child()):
+            child.process.send(self._unlogged.popleft())
         while self._queued:
             job = next(iter(self._queued.values()))
             if job.slots > self._free_slots + self.lent_slots or not (child := self._available_child()):
                 return
+            if job.fields["handler"] not in child.handlers:
+                if job.fields["handler"] in self.handlers:
+                    self._adopt_handlers(child.handlers)
+                self.stop(job.fields["id"], "returned")
+                continue
             job.started = time.monotonic()
             limits = {"timed_out": job.fields["timeout"]} if "timeout" in job.fields else {}
             if "expires_in" in job.fields:
@@ -232,6 +278,14 @@ class Pool:
             if child.started_jobs == self._settings.max_tasks_per_child:
                 self._replace(child)
 
+    def _adopt_handlers(self, handlers: frozenset[str]) -> None:
+        log.warning("the code has changed, and lacks the tasks %s", ", ".join(sorted(self.handlers - handlers)))
+        self.handlers = handlers
+        for child in self._active_children():
+            if child.ready and child.handlers != handlers:
+                self._recycle(child)
+        self._listener.on_handlers_change()
+
     def _available_child(self) -> _Child | None:
         for child in self._children.values():
             if child.ready and not child.retiring and not (self._is_serial and child.jobs) and child.process.alive:
@@ -248,6 +302,11 @@ class Pool:
             child.retiring = True
             self._spawn()
 
+    def _recycle(self, child: _Child) -> None:
+        self._replace(child)
+        if not child.jobs:
+            self._retire(child)
+
     def _retire(self, child: _Child) -> None:
         child.process.retire()
         self._loop.call_later(self._settings.grace, child.process.kill)
@@ -260,45 +319,92 @@ class Pool:
     def _on_message(self, process: Process, message: Document) -> None:
         child = self._children[process]
         if report := message.get("report"):
+            if "excess_memory" in message and not child.retiring:
+                log.info("replacing process %d, which uses %d MiB", process.pid, message["excess_memory"] >> 20)
+                self._replace(child)
             if (job := self._jobs.get(report["id"])) and job.child is child:
                 self._on_job_report(job, child, report)
         elif progress := message.get("progress"):
             if progress["id"] in self._jobs:
                 self.progress[progress["id"]] = progress
-                self._on_change()
+                self._listener.on_status_change()
         elif wait := message.get("wait"):
             if (job := self._jobs.get(wait["id"])) and job.child is child:
                 self._stop_waiting(job)
                 if wait["waiting"]:
                     job.lend_timer = self._loop.call_later(_LEND_DELAY, self._start_waiting, job)
+        elif output := message.get("output"):
+            if (job := self._jobs.get(output["id"])) and job.child is child:
+                job.output = job.output or Output(job.fields.get("secrets", {}).values())
+                job.output.apply_update(output["update"])
+                self._listener.on_status_change()
+        elif "sigterm" in message:
+            self._on_sigterm(child, is_harmful=message["sigterm"])
         elif "ready" in message:
-            child.ready = True
+            child.ready, child.handlers = True, frozenset(message["ready"])
             self._lend_slots()
-            if not self._handlers.done() and all(each.ready for each in self._children.values()):
-                self._handlers.set_result(message["ready"])
+            if not self._started.done() and all(each.ready for each in self._children.values()):
+                self.handlers = child.handlers
+                self._started.set_result(None)
         else:
             child.retiring = True
             self._start_failed(f"cannot load the tasks: {message['fatal']}")
         self._dispatch()
 
+    def _on_sigterm(self, child: _Child, is_harmful: bool) -> None:
+        for job in list(child.jobs):
+            job.got_sigterm = True
+            if is_harmful:
+                job.is_cut_short = True
+                self.stop(job.fields["id"], "interrupted")
+        if is_harmful and child.ready:
+            self._recycle(child)
+
+    def _sigterm_outcome(self, job: _Job) -> Document:
+        key = job.fields["idempotency_key"]
+        self._sigterms[key] += 1
+        if self._sigterms[key] <= _MAX_SIGTERMS:
+            return {"outcome": "interrupted", "error": "the task's processes received SIGTERM"}
+        remedy = "if a subprocess signals its process group, start it with start_new_session=True"
+        return {"outcome": "failed", "error": f"the task's processes received SIGTERM repeatedly; {remedy}"}
+
     def _on_job_report(self, job: _Job, child: _Child, report: Document) -> None:
         if job.stop_reason and self._is_serial:
             # An interrupted function can leave locks held and subprocesses running.
             self._kill(child)
+        is_done = report["outcome"] == "done" and not job.is_cut_short
+        is_harmed = job.is_cut_short or (job.got_sigterm and report["outcome"] == "failed")
+        outcome = None
+        if is_harmed and job.stop_reason in (None, "interrupted"):
+            outcome = self._sigterm_outcome(job)
         # A function that finishes despite a cancellation keeps its outcome, but a time limit is final.
-        if job.stop_reason and (report["outcome"] != "done" or job.stop_reason not in ("cancelled", "interrupted")):
-            kept = {name: report[name] for name in ("stdout", "stderr", "took") if name in report}
-            report = {**kept, "outcome": job.stop_reason}
+        elif job.stop_reason and not (is_done and job.stop_reason in ("cancelled", "interrupted")):
+            outcome = {"outcome": job.stop_reason}
+        if outcome:
+            report = {name: report[name] for name in ("stdout", "stderr", "took") if name in report} | outcome
+            self._log_in_child(job, report)
         self._finish(job, report)
         if child.retiring and not child.jobs:
             self._retire(child)
 
+    def _log_in_child(self, job: _Job, report: Document) -> None:
+        """Pass a failure that only the supervisor knows to the application's logging handlers."""
+        if report["outcome"] in ("failed", "timed_out", "expired"):
+            text = report["outcome"].replace("_", " ") + (f": {report['error']}" if "error" in report else "")
+            text = f"{text}\n{traceback_in(report.get('stderr', ''))}".rstrip()
+            self._unlogged.append({"log": text} | {name: job.fields[name] for name in ("task", "handler", "attempt")})
+
     def _on_exit(self, process: Process, code: int) -> None:
         child = self._children.pop(process)
+        self._listener.on_processes_change()
         for job in list(child.jobs):
             report = {"outcome": job.stop_reason or "interrupted"}
-            if not job.stop_reason and not child.killed:
+            if (job.got_sigterm or code == -signal.SIGTERM) and report["outcome"] == "interrupted":
+                report = self._sigterm_outcome(job)
+            elif not job.stop_reason and not child.killed:
                 report = {"outcome": "failed", "error": f"the task's process {_describe_exit(code)}"}
+            report |= job.output.texts() if job.output else {}
+            self._log_in_child(job, report)
             self._finish(job, {**report, "took": format_duration(time.monotonic() - job.started)})
         if child.ready:
             self._replace(child)
@@ -322,7 +428,7 @@ class Pool:
             level = logging.DEBUG if report["outcome"] in ("done", "snoozed") else logging.WARNING
             cause = f": {report['error']}" if "error" in report else ""
             log.log(level, "%s (%s) %s%s", job.fields["task"], job.fields["handler"], report["outcome"], cause)
-        self._on_report(report)
+        self._listener.on_report(report)
 
 
 def _describe_exit(code: int) -> str:

@@ -41,6 +41,7 @@ class Process:
             pass_fds=descriptors,
             start_new_session=True,
         )
+        self.pid = self._popen.pid
         theirs.close()
         os.close(lifeline)
         self._incoming, self._outgoing = bytearray(), bytearray()

@@ -19,6 +19,7 @@ class Settings:
     allow_pickle: bool = False
     django: bool = False
     max_tasks_per_child: int = 0
+    max_memory_per_child: int = 0
     grace: float = 5
     drain_timeout: float | None = None
     lease: float = 40
