@@ -13,7 +13,7 @@ from django.tasks.signals import task_enqueued
 from django.utils import timezone
 from support import eventually
 
-from mwqueue.django import Backend
+from mwqueue.django import Backend, prepare
 
 
 @pytest.fixture(scope="module")
@@ -130,3 +130,34 @@ def test_validation(app):
     with pytest.raises(ImproperlyConfigured, match="did you mean 'retries'"):
         Backend("default", {"OPTIONS": {"retrys": 1}})
     assert list(default_task_backend.check()) == []
+
+
+def test_unencodable_result_is_final(app):
+    assert finish(app.complex_result.using(backend="retrying").enqueue()).attempts == 1
+
+
+def test_large_arguments(app):
+    text = "x" * 600_000
+    result = finish(app.pair.enqueue(text, b=1))
+    assert result.return_value == [text, 1]
+    found = app.pair.get_result(result.id)
+    assert (found.args, found.kwargs, found.enqueued_at) == ([text], {"b": 1}, result.enqueued_at)
+
+
+def test_schedule(app, mw_client):
+    with pytest.raises(TypeError, match="missing a required argument"):
+        mw_client.schedules.put("django", "@every 1s", app.pair)
+    mw_client.schedules.put("django", "@every 1s", prepare(app.pair, 1, b=2))
+    task_id = eventually(lambda: mw_client.schedules.get("django").last_task_id)
+    mw_client.schedules.delete("django")
+    result = finish(app.pair.get_result(task_id))
+    assert result.return_value == [1, 2] and result.enqueued_at
+
+
+def outside_of_apps():
+    pass
+
+
+def test_task_outside_of_apps_is_reported(app, mw_client, caplog):
+    mw_client.attach(task(outside_of_apps).enqueue().id).cancel()
+    assert "does not find the tasks in test_django" in caplog.text

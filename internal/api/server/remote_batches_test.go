@@ -243,7 +243,7 @@ func TestLongRemoteLimitsWithoutStore(t *testing.T) {
 		{``, `"stdout":"` + strings.Repeat("x", 70_000), "done", "only the end"},
 		{`,"array":"1"`, `"result":"` + strings.Repeat("x", 2000), "failed", ""},
 	} {
-		f.submit("alice", `{"handler":"remote"`+c.task+`}`)
+		f.submit("alice", `{"handler":"remote","retries":2`+c.task+`}`)
 		j := w.next()
 		w.report(j, `"outcome":"done",`+c.report+`"`)
 		w.ended(j, c.state, c.part)

@@ -93,7 +93,7 @@ class _InlineBackend:
         ref = self._run_task(request, steps)
         if ref["outcome"]["state"] == "failed" and (hook := request.get("on-failure-handler")):
             outcome = ref["outcome"]
-            ended = {**outcome.get("last", {}), "handler": request["handler"], "env": request.get("env", {})}
+            ended = {**outcome.get("last", {}), "handler": request["handler"]}
             ended |= {"payload": request["run"]} if "run" in request else {}
             attempts = str(outcome.get("attempts", 1))
             env = {"MW_ENDED_ID": ref["id"], "MW_ENDED_STATE": "failed", "MW_ENDED_ATTEMPTS": attempts}
