@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/attempts"
@@ -78,11 +79,21 @@ func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, store
 // maxFanOutBytes is the size of the largest result that a task can fan out over.
 const maxFanOutBytes = 16 << 20
 
+// fanOutStallLimit is how long a job waits for a store that does not respond. The job is repeated later,
+// so that other workflows can proceed.
+const fanOutStallLimit = 15 * time.Second
+
 // loadResult returns an attempt's result, which may be in the blob store.
 func (j jobRunner) loadResult(ctx context.Context, a task.Attempt) ([]byte, error) {
 	blobs := blobstore.NewClient(func(context.Context) (*coordinator.Session, error) { return j.s, nil }, j.servers)
 	defer blobs.Close()
-	a, err := blobstore.LoadResult(ctx, blobs.Store(blobstore.ClientPatience), a)
+	if a.ResultBytes > 0 {
+		reader := dependency.Reader{Tasks: j.s, Blobs: blobs}
+		if err := reader.CheckUploaded(ctx, a, a.Artifacts.Result); err != nil {
+			return nil, err
+		}
+	}
+	a, err := blobstore.LoadResult(ctx, blobs.PromptStore(fanOutStallLimit), a)
 	return a.Result, err
 }
 

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -102,6 +103,7 @@ func (a *Array) fetchElements(ctx context.Context, some []array.Range, query str
 		}
 		return nil
 	}
+	isStoreAway := sync.OnceValue(func() bool { return a.c.blobs.HasStore(ctx) && a.c.blobs.ProbeRead(ctx, spoolCheckTime) != nil })
 	var callbackErr error
 	_, err = a.fetchFromWorkers(ctx, some, query, func(e Element, stdout, stderr io.Reader) error {
 		if callbackErr = fillBefore(e.Position); callbackErr != nil {
@@ -109,7 +111,7 @@ func (a *Array) fetchElements(ctx context.Context, some []array.Range, query str
 		}
 		advance(1)
 		// A worker that is gone may have run a later attempt, or the store may have more output.
-		if e.Outcome != task.OutcomeDone || e.Gone > 0 {
+		if e.Gone > 0 || e.Outcome != task.OutcomeDone && !(a.isLastAttempt(e) && isStoreAway()) {
 			if stored, found := store.find(ctx, e.Position); found && !e.isAfter(Element{Number: stored.Number, Attempt: stored.Attempt}) {
 				callbackErr = store.read(ctx, stored, read)
 				return callbackErr
@@ -131,6 +133,12 @@ func (a *Array) fetchElements(ctx context.Context, some []array.Range, query str
 		err = errors.Join(err, fmt.Errorf("submit: outputs of %s: %w", a.id, store.err))
 	}
 	return missing, err
+}
+
+// isLastAttempt reports whether the array's retry policy allows no attempt after e.
+func (a *Array) isLastAttempt(e Element) bool {
+	_, status := a.Spec.Conclude(e.Attempt, e.Number, e.Number-1, 0)
+	return status != ""
 }
 
 // onlyUnreachable reports whether err consists only of workers that did not respond at all.
@@ -269,6 +277,9 @@ func (a *Array) elementsWithFiles(ctx context.Context, progress *array.Progress,
 	for i := range all {
 		if e := &all[i]; e.Artifacts.Files != "" {
 			g.Go(func() (err error) {
+				if a.c.mayBeSpooled(reading, e.Artifacts, e.Artifacts.Files) {
+					return nil
+				}
 				e.manifest, err = a.c.store().ReadManifest(reading, blobstore.ArtifactKey(e.Artifacts, e.Artifacts.Files))
 				if errors.Is(err, blobstore.ErrNoStore) || errors.Is(err, blob.ErrNotFound) {
 					return nil // the worker may have a copy

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -122,7 +123,8 @@ func (c *Client) shrink(ctx context.Context, s task.Spec) (task.Spec, error) {
 // LoadResult returns the attempt with its Result, if the record lacks the result and the blob store
 // has it. Otherwise it returns the attempt unchanged.
 func (h *Handle) LoadResult(ctx context.Context, a task.Attempt) (task.Attempt, error) {
-	return blobstore.LoadResult(ctx, h.c.store(), a)
+	a, err := blobstore.LoadResult(ctx, h.c.store(), a)
+	return a, explainSpooled(a, err)
 }
 
 // storedStream returns the reference to an output stream in the store, or "", and the offset at which
@@ -141,6 +143,12 @@ func (c *Client) copyOutput(ctx context.Context, a task.Attempt, stream Stream, 
 	if ref == "" {
 		return fromWorker()
 	}
+	if c.mayBeSpooled(ctx, a.Artifacts, string(ref)) {
+		if err := fromWorker(); err == nil || out.Err != nil {
+			return err
+		}
+		fromWorker = func() error { return output.ErrNoOutput }
+	}
 	r, err := c.store().Open(ctx, blobstore.ArtifactKey(a.Artifacts, ref))
 	if err == nil {
 		defer r.Close()
@@ -156,6 +164,26 @@ func (c *Client) copyOutput(ctx context.Context, a task.Attempt, stream Stream, 
 		out.Err = err
 	case out.Err == nil && fromWorker() == nil:
 		return nil
+	}
+	return explainSpooled(a, err)
+}
+
+// spoolCheckTime is how long a client waits for the store if a worker probably has the same data.
+const spoolCheckTime = time.Second
+
+// mayBeSpooled reports whether a blob was spooled, and the store cannot promptly confirm its upload.
+func (c *Client) mayBeSpooled(ctx context.Context, a task.Artifacts, ref string) bool {
+	if !a.Spooled {
+		return false
+	}
+	has, _ := c.blobs.PromptStore(spoolCheckTime).Has(ctx, blobstore.ArtifactKey(a, ref))
+	return !has
+}
+
+// explainSpooled adds the probable reason to the error about a missing blob.
+func explainSpooled(a task.Attempt, err error) error {
+	if a.Artifacts.Spooled && errors.Is(err, blob.ErrNotFound) {
+		return fmt.Errorf("%w: it was spooled for worker %s during an outage, and has not been uploaded yet", err, task.InstanceName(a.Worker))
 	}
 	return err
 }
@@ -182,17 +210,25 @@ func (h *Handle) files(ctx context.Context, r Result, query string, read func(Fi
 	if a.Files == "" {
 		return h.filesFromWorker(ctx, r, query, read)
 	}
+	started := false
+	fromWorker := sync.OnceValue(func() error {
+		return h.filesFromWorker(ctx, r, query, func(f File, content io.Reader) error {
+			started = true
+			return read(f, content)
+		})
+	})
+	if h.c.mayBeSpooled(ctx, a, a.Files) {
+		if err := fromWorker(); err == nil || started {
+			return err
+		}
+	}
 	m, storeErr := h.c.store().ReadManifest(ctx, blobstore.ArtifactKey(a, a.Files))
 	if storeErr == nil {
 		return h.c.readStoredFiles(ctx, a, m, read)
 	}
-	started := false
-	err := h.filesFromWorker(ctx, r, query, func(f File, content io.Reader) error {
-		started = true
-		return read(f, content)
-	})
+	err := fromWorker()
 	if err != nil && !started {
-		err = fmt.Errorf("submit: files of %s: %w", h.id, storeErr)
+		err = fmt.Errorf("submit: files of %s: %w", h.id, explainSpooled(r.Last, storeErr))
 	}
 	return err
 }

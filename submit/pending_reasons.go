@@ -135,6 +135,9 @@ func (o *Outlook) workerReasons(now time.Time) (unfit, full []Reason) {
 	if workers, unfit = o.dropExpiringWorkers(workers, now); len(workers) == 0 {
 		return unfit, nil
 	}
+	if workers, unfit = o.dropWorkersWithoutStore(workers); len(workers) == 0 {
+		return unfit, nil
+	}
 	workers, sick := o.dropSickWorkers(workers)
 	if len(workers) == 0 {
 		return sick, nil
@@ -349,7 +352,9 @@ func (o *Outlook) isolatedTask(w Worker) task.ID {
 func (o *Outlook) usage(w Worker) placement.Usage {
 	u := placement.NewUsage(&w.Registration, len(w.Assigned))
 	for _, id := range w.Assigned {
-		u.AddNeeds(o.Others[id].Spec.Demand())
+		if !slices.Contains(w.Parked, id) {
+			u.AddNeeds(o.Others[id].Spec.Demand())
+		}
 	}
 	u.AddStopping(w.Stopping)
 	return u
@@ -549,6 +554,8 @@ func (o *Outlook) WhyNot(w Worker) string {
 			return fmt.Sprintf("it does not support %.40q, which the task requires", unknown[0])
 		}
 		return "it does not support cluster-wide limits"
+	case o.waitsForStore(w):
+		return "it waits for the blob store"
 	case o.lacksTime(w, time.Now()):
 		return "its remaining time is shorter than the task's timeout"
 	case o.avoidanceText(w) != "":

@@ -12,25 +12,30 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/spool"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
 	"github.com/mwqueue/mw/worker/guard"
 )
 
-// An attempt is reported only after its artifacts are in the blob store. A successful attempt waits
-// for an unavailable store until the task is cancelled or expires, or the worker stops.
+// An attempt is reported only after its artifacts are in the blob store or in the spool. The files and the
+// large result of a successful attempt must be in the store, because its dependents need them even if this
+// worker dies. Such an attempt stays parked until then, or until the task is cancelled or expires, or the
+// worker stops.
 
 const (
 	// The history keeps output and results up to these sizes, so they need no upload.
 	historyOutput, historyResult = 512, 1 << 10
 
-	// failedUploadTime is how long an unsuccessful attempt waits for an unavailable store.
+	// failedUploadTime is how long other artifacts wait for an unavailable store if they exceed the spool.
 	failedUploadTime = time.Minute
+
+	// maxUploadPause is the longest pause between the uploads of a parked attempt.
+	maxUploadPause = 10 * time.Second
 
 	// lastUploadTime is the time for an upload that starts after its attempt was stopped.
 	lastUploadTime = 3 * time.Second
@@ -88,6 +93,19 @@ func (u upload) size() (bytes int64) {
 	return bytes
 }
 
+// items returns the blobs in the order of their upload: the manifest, if there is one, comes last.
+func (u upload) items(namespace string, manifest blob.Ref) (items []spool.Item) {
+	for ref, source := range u {
+		if ref != manifest {
+			items = append(items, spool.Item{Key: blob.Key(namespace, ref), Source: source})
+		}
+	}
+	if manifest != "" {
+		items = append(items, spool.Item{Key: blob.Key(namespace, manifest), Source: u[manifest], IsManifest: true})
+	}
+	return items
+}
+
 // uploadContext returns a context that outlives live by the attempt's grace period. At the worker's
 // time limit, it instead lasts for most of the time that the worker has left.
 func (w *Worker) uploadContext(live context.Context, a *attempt) (ctx context.Context, cancel func()) {
@@ -103,36 +121,28 @@ func (w *Worker) uploadContext(live context.Context, a *attempt) (ctx context.Co
 	return ctx, func() { stop(); end(nil) }
 }
 
-// storeArtifacts uploads the blobs that the collect function adds, and reports whether it succeeded.
-// Otherwise it records the reason in r.
-func (w *Worker) storeArtifacts(live context.Context, a *attempt, r *task.Attempt, what string, collect func(context.Context, upload) error) bool {
+// An artifactSet describes the artifacts of one upload.
+type artifactSet struct {
+	name     string // for messages
+	required bool   // the attempt cannot succeed while they are only in the spool
+	manifest blob.Ref
+}
+
+// storeArtifacts uploads or spools the blobs that the collect function adds, and reports whether it
+// succeeded. Otherwise it records the reason in r. The collect function may set the manifest.
+func (w *Worker) storeArtifacts(live context.Context, a *attempt, r *task.Attempt, set *artifactSet, collect func(context.Context, upload) error) bool {
 	ctx, cancel := w.uploadContext(live, a)
 	defer cancel()
+	what := set.name
 	defer a.showTransfer("uploading " + what + " to the blob store")()
 	blobs, namespace := make(upload), blobstore.TaskNamespace(a.tree, a.task)
 	err := collect(ctx, blobs)
-	for began, admitted, warned := time.Now(), false, false; err == nil; {
-		if !admitted { // a second check would count the finished part of the upload twice
-			err = w.blobs.Admit(ctx, blobs.size())
-			admitted = err == nil
-		}
-		if admitted {
-			err = w.blobs.putAll(ctx, namespace, blobs)
-		}
-		if _, unreadable := errors.AsType[*blob.SourceError](err); err == nil || unreadable || ctx.Err() != nil ||
-			errors.Is(err, blobstore.ErrNoStore) || errors.Is(err, blobstore.ErrOverBudget) ||
-			r.Outcome != task.OutcomeDone && time.Since(began) > failedUploadTime {
-			break
-		}
-		if !a.expires.IsZero() && time.Now().After(a.expires) {
-			r.Outcome = task.OutcomeExpired
-			break
-		}
-		if !warned {
-			w.cfg.Log.Warn().Str("task", string(a.displayID())).Err(err).Msg("cannot upload artifacts to the blob store; retrying")
-			warned = true
-		}
-		err = ctxtime.Sleep(ctx, time.Second)
+	if err == nil {
+		err = w.blobs.refusal(ctx, blobs.size())
+	}
+	if err == nil && len(blobs) > 0 {
+		defer w.parkDuringUpload(a, blobs.size())()
+		err = w.deliver(ctx, a, r, blobs.items(namespace, set.manifest), set.required && r.Outcome == task.OutcomeDone)
 	}
 	if err == nil {
 		r.Artifacts.Namespace = namespace
@@ -150,22 +160,50 @@ func (w *Worker) storeArtifacts(live context.Context, a *attempt, r *task.Attemp
 	return false
 }
 
-// uploadPatience is how long one round of uploads is retried.
-const uploadPatience = 3 * time.Second
-
-func (b *blobAccess) putAll(ctx context.Context, namespace string, blobs upload) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(blobstore.Concurrency)
-	for ref, source := range blobs {
-		g.Go(func() error {
-			return cmp.Or(context.Cause(ctx), b.Store(uploadPatience).Put(ctx, blob.Key(namespace, ref), source))
-		})
+// refusal returns an error if the store is turned off, or if its budget does not cover the spool and this
+// many more bytes. An outage is not a refusal.
+func (b *blobAccess) refusal(ctx context.Context, size int64) error {
+	err := b.Admit(ctx, size+b.spool.State().Bytes)
+	if errors.Is(err, blobstore.ErrNoStore) || errors.Is(err, blobstore.ErrOverBudget) {
+		return err
 	}
-	return g.Wait()
+	return nil
+}
+
+// deliver uploads an attempt's blobs. Unless they are required, it may spool them instead.
+func (w *Worker) deliver(ctx context.Context, a *attempt, r *task.Attempt, items []spool.Item, required bool) error {
+	s := w.blobs.spool
+	if !required && (s.HasRoom(items) || s.State().Err != nil) {
+		spooled, err := s.Deliver(ctx, items)
+		r.Artifacts.Spooled = r.Artifacts.Spooled || spooled
+		if errors.Is(err, spool.ErrFull) {
+			err = fmt.Errorf("%w; a larger \"mw worker --output-total\" enlarges the spool", err)
+		}
+		return err
+	}
+	pause := coordinator.Backoff{First: time.Second, Most: maxUploadPause}
+	for began, warned := time.Now(), false; ; warned = true {
+		err := s.Send(ctx, items)
+		_, unreadable := errors.AsType[*blob.SourceError](err)
+		switch {
+		case err == nil || unreadable || ctx.Err() != nil || errors.Is(err, blobstore.ErrNoStore):
+			return err
+		case !required && time.Since(began) > failedUploadTime:
+			return err
+		case required && !a.expires.IsZero() && time.Now().After(a.expires):
+			r.Outcome = task.OutcomeExpired
+			return err
+		case !warned:
+			w.cfg.Log.Warn().Str("task", string(a.displayID())).Err(err).Msg("cannot upload artifacts to the blob store; retrying")
+		}
+		if w.blobs.parked.setError(err); pause.Wait(ctx) != nil {
+			return err
+		}
+	}
 }
 
 // storeFiles uploads the files that a command left in its scratch directory, and keeps a copy on the
-// worker if it fits. It reports whether the store has the files.
+// worker if it fits. It reports whether the store or the spool has the files.
 func (w *Worker) storeFiles(live context.Context, a *attempt, dir string, r *task.Attempt) bool {
 	if info, err := os.Lstat(dir); err != nil || !info.IsDir() || !w.blobs.hasStore(live) {
 		return false
@@ -175,9 +213,9 @@ func (w *Worker) storeFiles(live context.Context, a *attempt, dir string, r *tas
 		return false
 	}
 	defer root.Close()
-	var manifest blob.Ref
+	set := &artifactSet{name: "files", required: true}
 	files := 0
-	if !w.storeArtifacts(live, a, r, "files", func(ctx context.Context, u upload) error {
+	if !w.storeArtifacts(live, a, r, set, func(ctx context.Context, u upload) error {
 		m, err := scanArtifacts(ctx, root, u)
 		for _, e := range m {
 			if !e.Mode().IsDir() {
@@ -189,13 +227,13 @@ func (w *Worker) storeFiles(live context.Context, a *attempt, dir string, r *tas
 			return errors.New("the list of files is too long")
 		}
 		if err == nil && files > 0 {
-			manifest, err = u.add(ctx, blob.Bytes(data))
+			set.manifest, err = u.add(ctx, blob.Bytes(data))
 		}
 		return err
 	}) {
 		return false
 	}
-	if r.Files, r.Artifacts.Files = files, string(manifest); files == 0 {
+	if r.Files, r.Artifacts.Files = files, string(set.manifest); files == 0 {
 		r.Artifacts = task.Artifacts{}
 	}
 	_, _ = w.dir.outputs.KeepFiles(live, a.output(), dir) // for clients that cannot use the store
@@ -284,7 +322,8 @@ func (w *Worker) storeOutput(live context.Context, a *attempt, r *task.Attempt) 
 	}
 	var refs struct{ stdout, stderr, result blob.Ref }
 	var stdoutStart, stderrStart int64
-	if w.blobs.hasStore(live) && w.storeArtifacts(live, a, r, "output", func(ctx context.Context, u upload) (err error) {
+	set := &artifactSet{name: "output", required: len(r.Result) > task.MaxResult}
+	if w.blobs.hasStore(live) && w.storeArtifacts(live, a, r, set, func(ctx context.Context, u upload) (err error) {
 		if r.StdoutBytes > stdoutKept {
 			refs.stdout, stdoutStart, err = w.addStream(ctx, u, a, "stdout", r.Stdout, r.StdoutBytes)
 		}
@@ -306,7 +345,7 @@ func (w *Worker) storeOutput(live context.Context, a *attempt, r *task.Attempt) 
 		}
 		r.Error = strings.TrimPrefix(r.Error+"; "+errLongResult(int64(size), task.MaxResult).Error(), "; ")
 		if r.Outcome == task.OutcomeDone {
-			r.Outcome = task.OutcomeFailed
+			r.Outcome, r.Permanent = task.OutcomeFailed, true
 		}
 	}
 }

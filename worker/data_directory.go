@@ -32,6 +32,7 @@ const maxInstances = 100
 //	instances                 recent instance names of workers that used the directory
 //	containers/               the state of running containers; see package container
 //	output/                   task output, unless Config.Keep is set; see package output
+//	spool/                    uploads that wait for the blob store; see package spool
 //	store                     the directory's ID, by which clients locate its current worker
 //	scratch/1f3a…-7           a reusable working or result directory; see scratch_dir_pool.go
 //	scratch/task-…42.1.stdin  stdin of the task's attempt 1; see result_files.go for other suffixes
@@ -122,7 +123,7 @@ func checkDedicated(dir string) error {
 		switch e.Name() {
 		case "lock":
 			return nil // a worker has used the directory before
-		case "output", "scratch", "instances", "instances.new", "store", cacheDir, containerDir:
+		case "output", "scratch", "instances", "instances.new", "store", cacheDir, spoolDir, containerDir:
 		case "lost+found": // the directory is a mount point
 		default:
 			foreign = e.Name()

@@ -28,7 +28,7 @@ func (d dependencyReader) listFiles(ctx context.Context, after []task.After) (*f
 		} else if r.Files > 0 || strings.Contains(r.Error, "files not kept") {
 			return dependency.MissingError(fmt.Sprintf("the files of %s are not in the blob store", name))
 		}
-		return nil
+		return d.CheckUploaded(ctx, r, r.Artifacts.Files)
 	}
 	for _, a := range after {
 		if a.Each == task.EachElement {

@@ -34,7 +34,7 @@ type dependencyReader struct {
 
 func (w *Worker) dependencyReader(a *attempt) dependencyReader {
 	return dependencyReader{counterparts: a.counterparts, dir: a.afterDir, Reader: dependency.Reader{
-		Tasks: a.tasks, Session: a.session, Retries: &w.retries, Servers: w.cfg.Coordinator.Servers, Blobs: w.blobs.Client, Patience: downloadPatience, Tree: a.tree,
+		Tasks: a.tasks, Session: a.session, Retries: &w.retries, Servers: w.cfg.Coordinator.Servers, Blobs: w.blobs, Patience: downloadPatience, Tree: a.tree,
 	}}
 }
 

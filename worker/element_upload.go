@@ -2,22 +2,22 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/spool"
 	"github.com/mwqueue/mw/worker/output"
 	"github.com/mwqueue/mw/worker/turns"
 )
 
-// The records of array elements are uploaded before the elements are reported. The exception is an
-// element without inputs that succeeded without output. Its record holds only times, so it is uploaded
-// in the background, and an unavailable store does not delay such an array.
+// The records of array elements are uploaded or spooled before the elements are reported. The exception is
+// an element without inputs that succeeded without output. Its record holds only times, so it is uploaded
+// in the background.
 
 // A segmentKey identifies the records that can share a segment.
 type segmentKey struct{ namespace, instance string }
@@ -62,8 +62,8 @@ func (s *silentElements) take() (pending map[segmentKey][]blobstore.SilentElemen
 	return pending
 }
 
-// uploadElements stores the records of elements that are about to be reported. After an error, the
-// caller must not report the elements.
+// uploadElements stores the records of elements that are about to be reported. It never fails, because
+// an error would block the reports of all arrays.
 func (b *blobAccess) uploadElements(ctx context.Context, finished map[*turns.Turn][]output.Element) error {
 	if !b.hasStore(ctx) {
 		return nil
@@ -91,21 +91,27 @@ func (b *blobAccess) uploadElements(ctx context.Context, finished map[*turns.Tur
 			b.silent.add(key, s.Silent)
 			continue
 		}
-		g.Go(func() error { return b.putSegment(ctx, key.namespace, s) })
+		g.Go(func() error {
+			b.putSegment(ctx, key.namespace, s)
+			return nil
+		})
 	}
 	return g.Wait()
 }
 
-// putSegment uploads a segment, unless the store is turned off or over its budget.
-func (b *blobAccess) putSegment(ctx context.Context, namespace string, s blobstore.Segment) error {
-	err := b.Admit(ctx, 1)
-	if err == nil {
-		err = blobstore.PutSegment(ctx, b.Store(uploadPatience), namespace, s)
+// putSegment uploads or spools a segment, unless the store is turned off or over its budget.
+func (b *blobAccess) putSegment(ctx context.Context, namespace string, s blobstore.Segment) {
+	if b.refusal(ctx, 1) != nil {
+		return
 	}
-	if errors.Is(err, blobstore.ErrNoStore) || errors.Is(err, blobstore.ErrOverBudget) {
-		return nil
+	var items []spool.Item
+	for key, data := range s.Blobs(namespace) {
+		items = append(items, spool.Item{Key: key, Source: blob.Bytes(data)})
 	}
-	return err
+	_, err := b.spool.Deliver(ctx, items)
+	if was := b.droppingRecords.Swap(err != nil); err != nil && !was {
+		b.log.Warn().Err(err).Msg("cannot spool the records of array elements; they stay only on this worker")
+	}
 }
 
 // uploadSilentElements uploads pending records until ctx is done.
@@ -122,21 +128,6 @@ func (b *blobAccess) uploadSilentElements(ctx context.Context) {
 
 func (b *blobAccess) flushSilentElements(ctx context.Context) {
 	for key, records := range b.silent.take() {
-		if b.putSegment(ctx, key.namespace, blobstore.Segment{Worker: key.instance, Silent: records}) != nil {
-			b.silent.add(key, records)
-		}
+		b.putSegment(ctx, key.namespace, blobstore.Segment{Worker: key.instance, Silent: records})
 	}
-}
-
-// serve connects the worker to the store through a session, until ctx is done. It then makes a last
-// attempt to upload the pending records.
-func (b *blobAccess) serve(ctx context.Context, s *coordinator.Session) {
-	var wg sync.WaitGroup
-	wg.Go(func() { b.Watch(ctx, s) })
-	b.uploadSilentElements(ctx)
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
-	defer cancel()
-	b.flushSilentElements(last)
-	wg.Wait()
-	b.Close()
 }

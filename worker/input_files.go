@@ -7,17 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/dependency"
@@ -25,22 +22,10 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// downloadPatience is how long an attempt waits for an unavailable store. The worker then hands the
-// task back.
-const downloadPatience = time.Minute
+// downloadPatience is how long an attempt retries a download in its slot; see [Worker.waitOutOutage].
+const downloadPatience = 3 * time.Second
 
-// blobAccess holds a worker's connection to the blob store, and its caches.
-type blobAccess struct {
-	*blobstore.Client
-	session atomic.Pointer[coordinator.Session] // of the current or latest instance
-	cache   *blob.Cache
-
-	manifests memo[blob.Manifest]
-	arguments memo[blobstore.Arguments]
-	inherited memo[*fileList]
-
-	silent silentElements
-}
+const downloadTimeoutText = "the timeout was reached during the download of the inputs"
 
 // A memo keeps the few most recently loaded values, because consecutive attempts often share them.
 // It is safe for concurrent use.
@@ -74,18 +59,6 @@ func (m *memo[T]) get(key string, load func() (T, error)) (T, error) {
 	return value, err
 }
 
-func newBlobAccess(cfg *Config) *blobAccess {
-	b := &blobAccess{cache: blob.NewCache(filepath.Join(cfg.Dir, cacheDir), cfg.InputCache)}
-	b.silent.added = make(chan struct{}, 1)
-	b.Client = blobstore.NewClient(func(context.Context) (*coordinator.Session, error) {
-		if s := b.session.Load(); s != nil {
-			return s, nil
-		}
-		return nil, coordinator.ErrNoServer
-	}, cfg.Coordinator.Servers)
-	return b
-}
-
 // cacheDir is the subdirectory of the data directory that holds downloaded inputs.
 const cacheDir = "inputs"
 
@@ -102,7 +75,7 @@ func inputFailure(ctx context.Context, err error) (task.Attempt, error) {
 	_, isLocal := errors.AsType[*os.PathError](err)
 	switch cause := context.Cause(ctx); {
 	case errors.Is(cause, ErrTimedOut):
-		return task.Attempt{Outcome: task.OutcomeTimedOut, Error: "the timeout was reached during the download of the inputs"}, nil
+		return task.Attempt{Outcome: task.OutcomeTimedOut, Error: downloadTimeoutText}, nil
 	case cause != nil:
 		return launchFailure(cause, err)
 	case isPermanentInputError(err):

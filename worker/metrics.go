@@ -118,6 +118,7 @@ func (t *stats) observeSlots(s *slots) {
 func (w *Worker) Metrics() http.Handler {
 	return metrics.Handler(func(_ context.Context, p *metrics.Page) {
 		w.stats.write(p)
+		w.blobs.writeMetrics(p)
 		certexpiry.WriteMetrics(p, w.cfg.KeyFile, w.cfg.CertFile)
 		procmetrics.Write(p)
 	})

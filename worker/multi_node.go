@@ -72,6 +72,12 @@ func (w *Worker) runOnNodes(live, ctx context.Context, a *attempt, deadline time
 		})
 	}
 
+	a.releaseNodes = sync.OnceFunc(func() {
+		for _, m := range members {
+			watchers.Go(func() { _ = updateShare(watching, a, m.path, func(s *gang.Share) { s.Stop = true }) })
+		}
+	})
+
 	var r task.Attempt
 	err := a.gatherNodes(running, members)
 	switch {
@@ -84,9 +90,7 @@ func (w *Worker) runOnNodes(live, ctx context.Context, a *attempt, deadline time
 	}
 	cause := context.Cause(ctx)
 
-	for _, m := range members {
-		watchers.Go(func() { _ = updateShare(watching, a, m.path, func(s *gang.Share) { s.Stop = true }) })
-	}
+	a.releaseNodes()
 	var failure *nodeError
 	for _, m := range members {
 		<-m.ended
@@ -247,6 +251,10 @@ func (w *Worker) runShare(ctx context.Context, a *attempt) (fault error) {
 		r, fault = w.runAgent(running, a, key)
 	case <-running.Done():
 	}
+	if w.noteOutage(fault) {
+		fault = nil
+	}
+	defer w.parkDuringUpload(a, 0)() // the first worker may wait for the blob store
 	end := gang.Share{End: gang.Left}
 	switch cause := context.Cause(running); {
 	case r.Outcome == task.OutcomeFailed, r.Outcome == task.OutcomeDone:

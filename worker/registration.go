@@ -68,6 +68,7 @@ func (i *instance) registration(c liveState) []byte {
 	}
 	r.Deadline, r.Ticket = i.w.lifetime.deadline.UTC(), i.w.cfg.Ticket
 	r.Lent = c.lent
+	c.store.addTo(&r)
 	r.Unhealthy, r.Fault, r.Failing = c.unhealthy, c.fault, c.failing
 	r.Handlers = slices.AppendSeq(slices.AppendSeq([]string{}, maps.Keys(i.w.cfg.Handlers)), maps.Keys(i.w.cfg.Programs))
 	slices.Sort(r.Handlers)
@@ -130,6 +131,7 @@ type liveState struct {
 	draining    bool // the worker accepts no new tasks
 	hasProgress bool // some attempt has reported progress
 	condition
+	store storeState
 }
 
 // stateUpdater decides when to write the liveState to the registration. It reads no clock, and is
@@ -176,7 +178,7 @@ func (n *stateUpdater) done(err error, now time.Time) {
 // updateRegistration writes the liveState in the background if a write is due. It returns the time
 // of the next write, or zero. It runs on the event loop.
 func (i *instance) updateRegistration(live context.Context, now time.Time) (at time.Time) {
-	write, at := i.updater.update(liveState{i.slots.stopping, i.lent, i.slots.draining, i.hasProgress, i.w.healthTracker.condition()}, now)
+	write, at := i.updater.update(liveState{i.slots.stopping, i.lent, i.slots.draining, i.hasProgress, i.w.healthTracker.condition(), i.store.storeState}, now)
 	if !write {
 		return at
 	}

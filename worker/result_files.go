@@ -79,14 +79,17 @@ func takeResult(path string, limit int, r *task.Attempt) {
 	}
 	r.Error = strings.TrimPrefix(r.Error+"; "+err.Error(), "; ")
 	if r.Outcome == task.OutcomeDone {
-		r.Outcome = task.OutcomeFailed
+		r.Outcome, r.Permanent = task.OutcomeFailed, errors.Is(err, errResultLimit)
 	}
 }
 
 func dropResult(path string) { _ = os.RemoveAll(path) }
 
+// errResultLimit marks a result that is too long. A retry would repeat the task's side effects in vain.
+var errResultLimit = errors.New("over the limit")
+
 func errLongResult(size int64, limit int) error {
-	return fmt.Errorf("the result is %d bytes, over the limit of %d; store the data elsewhere and write its location to $MW_RESULT", size, limit)
+	return fmt.Errorf("the result is %d bytes, %w of %d; store the data elsewhere and write its location to $MW_RESULT", size, errResultLimit, limit)
 }
 
 // readResultFile reads a result file. It does not trust the path, because the command may have put a

@@ -83,13 +83,14 @@ func (w *Worker) runUnit(ctx context.Context, u *attempt, values *turns.Values) 
 			u.fault, err = missing, nil
 		}
 		if err != nil {
-			return ignoreNeverRan(err)
+			return ignoreNeverRan(w.waitOutOutage(ctx, u, err))
 		}
 		next, ok := u.unit.turn.Next(ctx)
 		if !ok {
 			return nil
 		}
 		end, err := w.runElement(next, u, values)
+		err = w.waitOutOutage(next.Context, u, err)
 		u.unit.turn.End(end)
 		if err != nil {
 			return ignoreNeverRan(err)
@@ -155,7 +156,7 @@ func (w *Worker) runElement(next turns.Element, u *attempt, values *turns.Values
 		Position: a.element, Number: a.number, Started: r.Started, Took: r.Ended.Sub(r.Started),
 		CPUMillis: r.CPUMillis, PeakMemory: r.PeakMemory,
 	}}
-	// An element with inputs always has a record, which is in the blob store before the element is
+	// An element with inputs always has a record, which is uploaded or spooled before the element is
 	// reported. The record shows that it left no files, even if this worker dies immediately.
 	if status != task.StatusDone || a.spec.Inputs != nil || r.StdoutBytes+r.StderrBytes+int64(r.Files) > 0 || len(r.Result)+r.ResultBytes+len(r.Error)+len(r.Warning) > 0 {
 		end.Record = &r

@@ -58,6 +58,8 @@ type attempt struct {
 	session  *coordinator.Session // the instance's session
 	readAt   time.Time            // when the assignment was read
 
+	assignment *assignment // identifies the attempt and its copies in the parkedTable
+
 	grant // set by Worker.authorize
 
 	tasks    resultReader // reads the results of dependencies
@@ -87,6 +89,8 @@ type attempt struct {
 	jobFile string
 	isShare bool   // this worker is a further node of the task
 	first   string // for a share, the instance that runs the command
+
+	releaseNodes func() // stops the shares; nil until they have started
 
 	// These fields are set for array elements; see run_array_range.go.
 	unit    *unit // nil if the task is not an array
@@ -140,6 +144,7 @@ func (i *instance) start(live context.Context, a *assignment) {
 	i.runs[a] = cancel
 	w, attempt := i.w, a.attempt
 	attempt.moved, attempt.session, attempt.tasks = new(atomic.Bool), i.s, i.s
+	attempt.assignment = a
 	if attempt.unit != nil {
 		i.startUnit(ctx, cancel, a)
 		return
@@ -162,6 +167,7 @@ func (i *instance) start(live context.Context, a *assignment) {
 		if !attempt.exceedsLimit() {
 			if e.notStarted = markStarted(ctx, i.s, attempt); e.notStarted == nil {
 				e.record, e.fault = w.run(ctx, attempt)
+				e.fault = w.waitOutOutage(ctx, attempt, e.fault)
 			}
 			if errors.Is(e.fault, errNeverRan) {
 				e.notStarted, e.fault = e.fault, nil
@@ -233,7 +239,7 @@ func (w *Worker) run(ctx context.Context, a *attempt) (task.Attempt, error) {
 	default:
 		r, err = w.withResults(ctx, b, func() (task.Attempt, error) { return w.runCommand(live, ctx, b, deadline) })
 	}
-	if err != nil {
+	if err = w.excuseTimeout(live, &r, err); err != nil {
 		return r, err
 	}
 	attempts.MaskRecord(a.mask, &r)
@@ -271,7 +277,10 @@ func outcomeOf(cause error) task.Outcome {
 // event loop.
 func (i *instance) handleAttemptEnd(e *attemptEnd) {
 	i.logEnd(e)
-	i.w.gpus.Return(e.attempt.gpus)
+	i.releaseGPUs(e.assignment)
+	if i.w.blobs.parked.remove(e.assignment) {
+		i.store.isCurrent = false
+	}
 	if e.attempt.unit != nil {
 		i.handleUnitEnd(e)
 		return

@@ -279,7 +279,7 @@ func (w *Worker) guardRequest(a *attempt, dir string, deadline time.Time) (guard
 	reserve := w.cfg.OutputTotal / 8 // held back from the quota, so that one command cannot starve the others
 	return guard.Request{
 		Lease: a.lease, Path: path, Argv: argv, Env: env, Dir: dir, Limit: w.cfg.OutputLimit,
-		Total: w.cfg.OutputTotal - reserve, Share: reserve / int64(2*w.cfg.Slots),
+		Total: w.cfg.OutputTotal - reserve - w.blobs.spooledBytes(&w.cfg), Share: reserve / int64(2*w.cfg.Slots),
 		Stdout: w.dir.outputs.Path(a.output(), "stdout"), Stderr: w.dir.outputs.Path(a.output(), "stderr"),
 		Short: a.unit != nil, As: a.runAs().Credential(), Mask: a.secretValues(),
 	}, nil

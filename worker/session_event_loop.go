@@ -77,6 +77,7 @@ type instance struct {
 
 	lent        int  // the slots that waiting attempts have lent
 	hasProgress bool // some attempt has reported progress
+	store       storeView
 	updater     stateUpdater
 	updates     chan error // result of updateRegistration's write; buffered for one result
 
@@ -137,7 +138,8 @@ func (w *Worker) serve(ctx context.Context, drain <-chan struct{}, s *coordinato
 		(&signalServer{s: s, instance: i.name, commands: &w.commands, log: i.log}).run(live, i.signalsPending)
 	})
 	w.blobs.session.Store(s)
-	wg.Go(func() { w.blobs.serve(live, s) })
+	w.blobs.draining.Store(false)
+	wg.Go(func() { w.blobs.serve(live, s, i.tree) })
 	wg.Go(func() { i.watchTicket(live) })
 	wg.Go(func() {
 		w.turns.Write(live, s, func(t *turns.Turn) {
@@ -191,7 +193,7 @@ func (i *instance) loop(live, stop context.Context, drain <-chan struct{}) error
 	streak := 0 // consecutive iterations that have handled only finished attempts
 	for {
 		i.advance(live, timer)
-		if i.finished() && !i.shouldLinger(time.Now(), timer) {
+		if i.finished() && !i.shouldLinger(time.Now(), timer) && !i.waitsForSpool(stop, time.Now(), timer) {
 			return errDrained
 		}
 		// Finished attempts are by far the most frequent event, and the select below is expensive.
@@ -225,6 +227,8 @@ func (i *instance) loop(live, stop context.Context, drain <-chan struct{}) error
 			i.evictTasks()
 		case <-i.w.healthTracker.changed:
 		case <-i.w.loans.changed:
+		case <-i.w.blobs.changed:
+			i.store.isCurrent = false
 		case <-i.found.ready:
 		case <-i.w.ended.ready:
 		case r := <-i.reports:
@@ -281,6 +285,8 @@ func (i *instance) takeEnded() bool {
 func (i *instance) advance(live context.Context, timer *time.Timer) {
 	now := time.Now()
 	i.slots.lending, i.lent = i.w.loans.count()
+	i.refreshStoreView(now)
+	i.slots.lending += i.store.attempts
 	if i.w.healthTracker.condition() != (condition{}) {
 		i.handBack(i.slots.unqueue(func(a *assignment) bool { return i.w.healthTracker.refuses(a.attempt) }))
 	}
@@ -289,7 +295,7 @@ func (i *instance) advance(live context.Context, timer *time.Timer) {
 	}
 	if len(i.w.unreported) < maxUnreported && !i.w.backoff.pausing(now) {
 		started := i.slots.start()
-		i.w.lifetime.setIdle(i.slots.busy == 0) // the attempts may finish before this method returns
+		i.w.lifetime.setIdle(i.isIdle()) // the attempts may finish before this method returns
 		for _, a := range started {
 			i.start(live, a)
 		}
@@ -300,7 +306,7 @@ func (i *instance) advance(live context.Context, timer *time.Timer) {
 		}
 	}
 	i.w.stats.observeSlots(i.slots)
-	i.w.lifetime.setIdle(i.slots.busy == 0)
+	i.w.lifetime.setIdle(i.isIdle())
 	if i.slots.draining && i.slots.busy == 0 {
 		i.drain() // immediately hand back assignments that arrived during the drain
 	}
@@ -312,6 +318,9 @@ func (i *instance) advance(live context.Context, timer *time.Timer) {
 	}
 	if at := i.paceHeartbeats(now); !at.IsZero() {
 		earlier(at)
+	}
+	if i.store.isDelayed {
+		earlier(i.store.nextUpdate)
 	}
 	if at, ok := i.slots.due(); ok {
 		earlier(at)
@@ -354,7 +363,11 @@ func (i *instance) yieldToSingleAttempt() {
 	}
 }
 
+// isIdle reports whether the worker has neither attempts nor spooled uploads.
+func (i *instance) isIdle() bool { return i.slots.busy == 0 && i.store.blobs == 0 }
+
 func (i *instance) drain() {
+	i.w.blobs.draining.Store(true)
 	i.handBack(i.slots.drain())
 	i.w.turns.GiveBack(i.name)
 }

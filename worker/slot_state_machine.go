@@ -31,7 +31,7 @@ const maxSlotWait = 250 * time.Millisecond
 type slots struct {
 	size     int
 	busy     int // occupied slots, including attempts of earlier instances
-	lending  int // attempts that are counted in busy, but have lent their slots
+	lending  int // attempts that are counted in busy, but have lent their slots or are parked
 	draining bool
 	evicted  bool        // the drain deadline has passed: the worker stays registered but starts nothing
 	isolated *assignment // the suspected poison task that is running in isolation, if any
@@ -57,7 +57,8 @@ type assignment struct {
 	relisted bool      // a listing arrived after the read began and contains it, so the read may be stale
 	reread   bool      // added again because of a listing that may be stale, so the znode may not exist
 
-	cancelled bool // renamed to task.CancelPath; the report finishes the task
+	cancelled    bool // renamed to task.CancelPath; the report finishes the task
+	gpusReleased bool // the attempt has ended or is parked
 }
 
 type phase uint8

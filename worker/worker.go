@@ -119,6 +119,11 @@ func New(cfg Config) (*Worker, error) {
 	if err != nil {
 		return nil, err
 	}
+	blobs, err := newBlobAccess(&cfg, dir.outputs)
+	if err != nil {
+		dir.close()
+		return nil, fmt.Errorf("worker: %w", err)
+	}
 	listener := cfg.Listener
 	if listener == nil {
 		if listener, err = net.Listen("tcp", cfg.Listen); err != nil {
@@ -138,7 +143,7 @@ func New(cfg Config) (*Worker, error) {
 	w.failures.log, w.healthTracker.changed = cfg.Log, make(chan struct{}, 1)
 	w.lifetime.begin(&cfg)
 	w.users = newUserTable(&w.cfg, dir)
-	w.turns, w.blobs = turns.New(cfg.Log, w.keepElements), newBlobAccess(&cfg)
+	w.turns, w.blobs = turns.New(cfg.Log, w.keepElements), blobs
 	w.turns.Upload = w.blobs.uploadElements
 	return w, nil
 }
@@ -170,6 +175,7 @@ func (w *Worker) Run(ctx context.Context, drain <-chan struct{}) error {
 
 func (w *Worker) runUntilStopped(ctx context.Context, drain <-chan struct{}) error {
 	defer w.dir.close()
+	defer w.warnAboutSpool()
 	defer w.failures.flush()
 	defer w.users.close()
 	defer w.launcher.Close()

@@ -56,6 +56,16 @@ func segmentDir(namespace string, block int) string {
 
 // PutSegment uploads the records of a segment, as one blob per block of positions.
 func PutSegment(ctx context.Context, store blob.Store, namespace string, all Segment) error {
+	for key, data := range all.Blobs(namespace) {
+		if err := store.Put(ctx, key, blob.Bytes(data)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Blobs encodes the records as one blob per block of positions, and returns the blobs by key.
+func (s Segment) Blobs(namespace string) map[string][]byte {
 	type part struct {
 		Segment
 		first, last int
@@ -64,28 +74,27 @@ func PutSegment(ctx context.Context, store blob.Store, namespace string, all Seg
 	partOf := func(position int) *part {
 		p := parts[position/segmentBlock]
 		if p == nil {
-			p = &part{Segment{Worker: all.Worker}, position, position}
+			p = &part{Segment{Worker: s.Worker}, position, position}
 			parts[position/segmentBlock] = p
 		}
 		p.first, p.last = min(p.first, position), max(p.last, position)
 		return p
 	}
-	for _, e := range all.Elements {
+	for _, e := range s.Elements {
 		p := partOf(e.Position)
 		p.Elements = append(p.Elements, e)
 	}
-	for _, e := range all.Silent {
+	for _, e := range s.Silent {
 		p := partOf(int(e[0]))
 		p.Silent = append(p.Silent, e)
 	}
+	blobs := make(map[string][]byte)
 	for block, p := range parts {
 		data := encode(p.Segment)
 		key := fmt.Sprintf("%s/%d-%d.%s", segmentDir(namespace, block), p.first, p.last, blob.Sum(data))
-		if err := store.Put(ctx, key, blob.Bytes(data)); err != nil {
-			return err
-		}
+		blobs[key] = data
 	}
-	return nil
+	return blobs
 }
 
 // An ElementReader looks up the records of one array's elements, in ascending order of position. It

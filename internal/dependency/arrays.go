@@ -12,6 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/internal/attempts"
+	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/internal/retries"
@@ -252,15 +253,20 @@ func (d Reader) readRecords(ctx context.Context, a finishedArray, states []array
 		if position < 0 || position >= len(states) || known[position] || !states[position].Ran() || !states[position].Matches(r) {
 			return nil
 		}
-		known[position] = true
-		return read(position, r)
+		err := read(position, r)
+		known[position] = err == nil
+		return err
 	}
 	for until := time.Now().Add(recordsTimeout); ; {
-		if err := d.readStoredRecords(ctx, a.id, states, known, accept); err != nil || missingElements(a, states, known, nil) == nil {
-			return err
+		storeErr := d.readStoredRecords(ctx, a.id, states, known, accept)
+		if storeErr != nil && !errors.Is(storeErr, blob.ErrUnavailable) || missingElements(a, states, known, nil) == nil {
+			return storeErr
 		}
 		unreachable, err := d.fetchRecords(ctx, a, accept)
 		missing := missingElements(a, states, known, unreachable)
+		if missing != nil && storeErr != nil { // the store may have the missing records
+			return storeErr
+		}
 		if err != nil || missing == nil || !time.Now().Before(until) {
 			return cmp.Or(err, missing)
 		}

@@ -42,13 +42,19 @@ type TaskReader interface {
 	Children(ctx context.Context, path string) ([]string, coordinator.Stat, error)
 }
 
+// A BlobReader is a [blobstore.Client] or a [blobstore.ReadBreaker].
+type BlobReader interface {
+	Settings(context.Context) (blobstore.Settings, error)
+	Store(patience time.Duration) blob.Store
+}
+
 // A Reader reads results. It retries temporary errors until the context is done or the session is lost.
 type Reader struct {
 	Tasks    TaskReader
 	Session  *coordinator.Session
 	Retries  *lookup.Finder
 	Servers  []string // the addresses of ZooKeeper
-	Blobs    *blobstore.Client
+	Blobs    BlobReader
 	Patience time.Duration // how long to wait for an unavailable blob store
 	Tree     string        // see [attempts.TreeID]
 
@@ -139,7 +145,13 @@ func tryLastAttempt(ctx context.Context, s TaskReader, id task.ID) (last finalAt
 
 // LoadResult returns an attempt's result, which may be in the blob store.
 func (d Reader) LoadResult(ctx context.Context, name task.ID, r task.Attempt) ([]byte, error) {
-	r, err := blobstore.LoadResult(ctx, d.Blobs.Store(d.Patience), r)
+	var err error
+	if r.ResultBytes > 0 {
+		err = d.CheckUploaded(ctx, r, r.Artifacts.Result)
+	}
+	if err == nil {
+		r, err = blobstore.LoadResult(ctx, d.Blobs.Store(d.Patience), r)
+	}
 	switch {
 	case IsPermanent(err):
 		return nil, MissingError(fmt.Sprintf("the result of %s is missing: %v", name, err))

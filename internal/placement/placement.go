@@ -59,7 +59,9 @@ const maxLoansPerSlot = 16
 
 // TakesOnlyChildren reports whether a worker has lent so many slots that it accepts only tasks that other
 // tasks have submitted.
-func TakesOnlyChildren(w *task.Registration) bool { return w.Lent >= maxLoansPerSlot*max(1, w.Slots) }
+func TakesOnlyChildren(w *task.Registration) bool {
+	return w.Lent-len(w.Parked) >= maxLoansPerSlot*max(1, w.Slots)
+}
 
 // AddNeeds accounts for the resources of an assigned task, and for its slots beyond the first.
 func (u *Usage) AddNeeds(d task.Demand) {

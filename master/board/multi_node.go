@@ -92,6 +92,9 @@ func (t *workerTable) resetShares(w *worker) {
 // addShares adds the worker's shares to its usage.
 func (t *workerTable) addShares(w *worker, u *usage) {
 	for unit := range w.shares {
+		if w.parked != nil && w.parked[unit.ID()+gang.Suffix] {
+			continue
+		}
 		u.Slots++
 		if r := t.units.get(unit); r == nil || r.class == unread {
 			u.incomplete = true

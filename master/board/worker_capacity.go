@@ -96,7 +96,8 @@ func (c *capacity) canRun(of *class) bool { return of.isEligible(c.reg) && c.adm
 // isEligible reports whether a worker meets the requirements of the class.
 func (c *class) isEligible(w *task.Registration) bool {
 	r := c.requirements()
-	return r.MetBy(w) && (c.timeout == 0 || placement.HasTime(w, c.timeout, c.clock.now))
+	return r.MetBy(w) && !placement.WaitsForStore(w, c.requires) &&
+		(c.timeout == 0 || placement.HasTime(w, c.timeout, c.clock.now))
 }
 
 func (c *class) requirements() placement.Requirements {
@@ -178,7 +179,7 @@ type usage struct {
 // usageOf returns a worker's usage, including commands that it is still stopping.
 func (t *workerTable) usageOf(w *worker) usage {
 	u := usage{Usage: placement.NewUsage(&w.reg, len(w.assigned))}
-	if t.classes.hasNeeds || t.classes.hasUnreadAssigned() {
+	if t.classes.hasNeeds || t.classes.hasUnreadAssigned() || len(w.reg.Parked) > 0 {
 		u = t.sumUsage(w)
 	}
 	t.addShares(w, &u)
@@ -194,8 +195,11 @@ func (t *workerTable) sumUsage(w *worker) usage {
 	u := usage{Usage: placement.NewUsage(&w.reg, len(w.assigned))}
 	allRead := true
 	var withGPUShares []Unit
+	u.Slots += len(w.reg.Parked) // the registration may list assignments that are gone
 	for unit := range w.assigned {
-		if r := t.units.get(unit); r != nil {
+		if w.isParked(unit) {
+			u.Slots--
+		} else if r := t.units.get(unit); r != nil {
 			allRead = allRead && r.class != unread
 			u.incomplete = u.incomplete || r.hasUnknownUsage()
 			if d := &t.classes.of(r).demand; d.Needs[task.MilliGPUs] > 0 {

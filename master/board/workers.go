@@ -65,6 +65,9 @@ type worker struct {
 	trial    Unit                // the unit that tests the worker, if onTrial is true
 	onTrial  bool
 
+	parked     map[task.ID]bool // see [task.Registration].Parked
+	unparkedAt time.Time        // when a registration with parked units was last replaced
+
 	isFinalProbe bool   // the trial is a probe that cannot run again on another worker
 	lostTrials   []Unit // its keys in workerHealth.lostTrials, oldest first
 
@@ -102,6 +105,7 @@ func (w *worker) register(data []byte) {
 	before := w.reg
 	w.regData = string(data)
 	w.reg = task.ParseRegistration(data)
+	w.updateParked()
 	// End the pause if the worker's reason for handing units back is gone or known: a slot has become
 	// free, or its health has changed.
 	if (w.reg.Stopping < before.Stopping || w.reg.Lent > before.Lent || w.reg.Failing != before.Failing || w.reg.Unhealthy != before.Unhealthy) && w.handedBack > 0 {
@@ -309,7 +313,7 @@ func (t *workerTable) unitHandedBack(name string, wasPrefetched bool) {
 	}
 	w.rate = rate{}
 	w.changed()
-	if isBraking := w.reg.Failing != "" && w.reg.Fault == ""; !wasPrefetched && !isBraking {
+	if isBraking := w.reg.Failing != "" && w.reg.Fault == ""; !wasPrefetched && !isBraking && !w.waitsForStore() {
 		w.pausedUntil = t.clock.now.Add(workerPause << w.handedBack)
 		w.handedBack = min(w.handedBack+1, maxPauseDoublings)
 	}

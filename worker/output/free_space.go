@@ -81,7 +81,7 @@ func (s *Store) checkQuota(bytes int64) error {
 	if bytes > s.cfg.Total {
 		return fmt.Errorf("%d bytes exceed the worker's limit of %d (mw worker --output-total)", bytes, s.cfg.Total)
 	}
-	if left := s.cfg.Total - s.runningBytes(); bytes > left {
+	if left := s.quota() - s.runningBytes(); bytes > left {
 		return fmt.Errorf("%d bytes exceed the %d that running tasks leave of the worker's limit (mw worker --output-total)", bytes, max(0, left))
 	}
 	return nil

@@ -30,6 +30,15 @@ func (s *Store) pruneIfFull() {
 	}
 }
 
+// Reserve sets the part of the quota that files outside the store use.
+func (s *Store) Reserve(bytes int64) {
+	s.grown.Add(max(0, bytes-s.reserved.Swap(bytes)))
+	s.pruneIfFull()
+}
+
+// quota returns the bytes that the store's own files may use.
+func (s *Store) quota() int64 { return s.cfg.Total - s.reserved.Load() }
+
 // Prune periodically removes output that exceeds the age or size limit, until ctx is done.
 func (s *Store) Prune(ctx context.Context) {
 	look := measureInterval
@@ -50,7 +59,7 @@ func (s *Store) Prune(ctx context.Context) {
 				if s.Running() > 0 && now.Sub(hopeless) >= pruneInterval && s.MakeRoom(0, 0) != nil {
 					hopeless = now
 				}
-				due = now.Sub(began) >= pruneInterval || ended > 0 && ended+s.grown.Load()+s.runningBytes() > s.cfg.Total
+				due = now.Sub(began) >= pruneInterval || ended > 0 && ended+s.grown.Load()+s.runningBytes() > s.quota()
 			case <-s.full:
 				due = true
 			}
@@ -89,7 +98,7 @@ func (s *Store) prune(now time.Time) (left int64) {
 		return 0
 	}
 	oldest := now.Add(-s.cfg.Age)
-	names, left := surplus(files, oldest, s.cfg.Total-s.runningBytes())
+	names, left := surplus(files, oldest, s.quota()-s.runningBytes())
 	early := s.removeAll(names)
 	for _, f := range files {
 		if f.ended.Before(oldest) {

@@ -114,8 +114,9 @@ type Store struct {
 
 	tree atomic.Pointer[string] // ID of the znode tree whose output is served; nil before SetTree
 
-	grown atomic.Int64  // bytes added since the last prune
-	full  chan struct{} // wakes Prune when the grown counter is large; capacity 1
+	reserved atomic.Int64  // see Store.Reserve
+	grown    atomic.Int64  // bytes added since the last prune
+	full     chan struct{} // wakes Prune when the grown counter is large; capacity 1
 
 	usageOf   func(dir string) diskspace.Usage // replaced in tests
 	evicting  sync.Mutex                       // held while finished output is listed and removed

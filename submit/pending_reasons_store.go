@@ -1,0 +1,26 @@
+package submit
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/mwqueue/mw/internal/placement"
+)
+
+// waitsForStore reports whether an outage of the blob store keeps the worker from taking the task.
+func (o *Outlook) waitsForStore(w Worker) bool {
+	return placement.WaitsForStore(&w.Registration, o.Task.Spec.Requires)
+}
+
+// dropWorkersWithoutStore removes the workers that wait for the blob store, from a list that is not empty.
+// If none remains, it returns the reason.
+func (o *Outlook) dropWorkersWithoutStore(workers []Worker) ([]Worker, []Reason) {
+	first := workers[0]
+	if workers = slices.DeleteFunc(workers, o.waitsForStore); len(workers) > 0 {
+		return workers, nil
+	}
+	text := fmt.Sprintf("the task waits until a worker can use the blob store (%s: %s)",
+		first.Instance, cmp.Or(first.StoreError, "too many tasks wait for the store"))
+	return nil, []Reason{{Obstacle: NotMet, Text: text}}
+}
