@@ -43,6 +43,14 @@ func TestLongRemoteArrays(t *testing.T) {
 		t.Errorf("the results are %s", rows)
 	}
 
+	f.submit("alice", `{"handler":"remote","array":"1"}`)
+	for i, outcome := range []string{"interrupted", "interrupted", "done"} {
+		if j = w.next(); j.Attempt != i+1 {
+			t.Errorf("attempt %d of an element has the number %d", i+1, j.Attempt)
+		}
+		w.report(j, `"outcome":"`+outcome+`"`)
+	}
+
 	f.submit("alice", `{"handler":"remote","array":"1-50","max-fails":1,"at-most-once":true}`)
 	j = w.next()
 	w.report(j, `"outcome":"interrupted"`)

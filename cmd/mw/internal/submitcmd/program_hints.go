@@ -63,6 +63,22 @@ func warnUnreplacedPlaceholders(c *cli.Context) {
 	}
 }
 
+// innerShell matches the start of a command that runs its next argument as shell code.
+var innerShell = lazyregexp.New(`^(eval|(\S*/)?(ba|da|k|z)?sh( -\w+)* -[a-z]*c)$`)
+
+// warnValuesAsCode warns about a placeholder inside the code for a second shell, which mw cannot quote. A
+// placeholder that is the whole code is meant to run.
+func warnValuesAsCode(spec task.Spec) {
+	for _, words := range append(shellsyntax.Calls(spec.Shell), spec.Argv) {
+		for i, word := range words {
+			found := valuePlaceholder().FindString(word)
+			if found != "" && found != word && innerShell().MatchString(strings.Join(words[:i], " ")) {
+				noteOnce(`warning: %s runs the value of %s as shell code; pass it as an argument, as in: sh -c 'wc "$1"' sh {}`, words[0], found)
+			}
+		}
+	}
+}
+
 // isWorkflowFile reports whether name is a local YAML or JSON file that is not executable.
 func isWorkflowFile(name string) bool {
 	if !hasWorkflowExtension(name) {

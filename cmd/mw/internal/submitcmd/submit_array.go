@@ -84,6 +84,9 @@ func applyArray(c *cli.Context, spec *task.Spec, a task.Array, columns []string)
 		spec.Shell, err = values.FitShell(spec.Shell, columns)
 	}
 	warnUnreplacedPlaceholders(c)
+	if len(columns) > 0 {
+		warnValuesAsCode(*spec)
+	}
 	if err == nil {
 		err = spec.Validate()
 	}
