@@ -86,8 +86,9 @@ type collection struct {
 	expanded map[string]bool // the keys of the manifests whose files are marked
 	pins     map[string]Root // by name
 
-	expiredPins []Root
-	incomplete  map[string]bool // the namespaces of inputs in which a spec's manifest is missing or malformed
+	unsavedLedger []byte
+	expiredPins   []Root
+	incomplete    map[string]bool // the namespaces of inputs in which a spec's manifest is missing or malformed
 }
 
 // collect deletes garbage, given the time on ZooKeeper's clock. The caller must hold collectorPath.
@@ -123,6 +124,9 @@ func (c *collector) collect(ctx context.Context, store *openStore, now time.Time
 		if err := step(ctx); err != nil {
 			return run.usage, err
 		}
+	}
+	if err := run.saveLedger(ctx); err != nil { // the usage is valid nevertheless
+		run.usage.Error = err.Error()
 	}
 	return run.usage, nil
 }

@@ -34,12 +34,21 @@ func (c *collection) spareUnknown(ctx context.Context) error {
 		c.usage.Unknown += c.sizes[item]
 	}
 	if data := encode(after); !bytes.Equal(data, encode(before)) {
-		// The sweep continues after an error, because the store may be full.
-		if err := writeRecord(ctx, c.store.Backend, ledgerKey, string(data)); err != nil {
-			c.usage.Error = err.Error()
-		}
+		c.unsavedLedger = data
+		_ = c.saveLedger(ctx) // the store may be full, so the collection tries again after the sweep
 	}
 	return nil
+}
+
+func (c *collection) saveLedger(ctx context.Context) error {
+	if c.unsavedLedger == nil {
+		return nil
+	}
+	err := writeRecord(ctx, c.store.Backend, ledgerKey, string(c.unsavedLedger))
+	if err == nil {
+		c.unsavedLedger = nil
+	}
+	return err
 }
 
 // classifyInputs sets the evidence for the inputs that are candidates.

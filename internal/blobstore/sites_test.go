@@ -17,13 +17,13 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// A site is one copy of a cluster in virtual time: a server, a client, and the services of two masters.
+// A site is one copy of a cluster: a server, a client, and the services of two masters.
 type site struct {
 	*Client
 	t       *testing.T
 	ctx     context.Context
 	disk    *waltest.Disk
-	server  *zktest.Server
+	at      coordinator.Config
 	s       *coordinator.Session
 	masters [2]func() // each function stops one master
 	stop    func()
@@ -39,25 +39,34 @@ func newSite(t *testing.T, url string) *site {
 	return c
 }
 
-// openSite starts a cluster without masters on a copy of a server's disk.
+// openSite starts a cluster without masters on a copy of a server's disk, in virtual time.
 func openSite(t *testing.T, disk *waltest.Disk) *site {
-	c := &site{t: t, ctx: t.Context(), disk: disk.Clone(), masters: [2]func(){func() {}, func() {}}}
-	c.server = zktest.NewServer(t, zktest.OnDisk(c.disk), zktest.InMemory, func(cfg *zkserver.Config) { cfg.Tick = SessionTimeout / 2 })
+	disk = disk.Clone()
+	server := zktest.NewServer(t, zktest.OnDisk(disk), zktest.InMemory, func(cfg *zkserver.Config) { cfg.Tick = SessionTimeout / 2 })
+	c := connectSite(t, coordinator.Config{Servers: []string{server.Addr()}, SessionTimeout: SessionTimeout, Dial: server.Dial})
+	disconnect := c.stop
+	c.disk, c.stop = disk, sync.OnceFunc(func() {
+		disconnect()
+		c.disk = disk.Clone()
+		server.Stop()
+	})
+	return c
+}
+
+// connectSite returns a cluster without masters on a running server.
+func connectSite(t *testing.T, at coordinator.Config) *site {
+	c := &site{t: t, ctx: t.Context(), at: at, masters: [2]func(){func() {}, func() {}}}
 	c.s = c.connect()
 	c.Client = NewClient(func(context.Context) (*coordinator.Session, error) { return c.s, nil }, nil)
 	c.stop = sync.OnceFunc(func() {
 		c.stopMasters()
 		c.s.Close()
-		c.disk = c.disk.Clone()
-		c.server.Stop()
 	})
 	t.Cleanup(c.stop)
 	return c
 }
 
-func (c *site) connect() *coordinator.Session {
-	return Must(coordinator.Connect(c.ctx, coordinator.Config{Servers: []string{c.server.Addr()}, SessionTimeout: SessionTimeout, Dial: c.server.Dial}))
-}
+func (c *site) connect() *coordinator.Session { return Must(coordinator.Connect(c.ctx, c.at)) }
 
 // markRestored does what "mw server restore" adds to a plain copy.
 func (c *site) markRestored() *site {
