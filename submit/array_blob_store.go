@@ -220,6 +220,9 @@ func (a *Array) ElementFiles(ctx context.Context, progress *array.Progress, some
 				return nil
 			}
 			seen[f.Path], f.Path = this, prefix+f.Path
+			if f.HardLink != "" {
+				f.HardLink = prefix + f.HardLink
+			}
 			return read(f, content)
 		}
 		if e.manifest != nil {

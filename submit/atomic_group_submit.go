@@ -217,7 +217,7 @@ func digestMembers(members []Member) (json.RawMessage, error) {
 		if err != nil {
 			return nil, fmt.Errorf("submit: %s: %w", m.Name, err)
 		}
-		fmt.Fprintf(sum, "%q %s %v %s\n", m.Name, m.Spec.Encode(), m.After, elements)
+		fmt.Fprintf(sum, "%q %s %v %s\n", m.Name, m.Spec.WithoutFileMetadata().Encode(), m.After, elements)
 	}
 	return json.Marshal(hex.EncodeToString(sum.Sum(nil)[:16]))
 }
@@ -261,7 +261,7 @@ func equalExceptDependencies(a, b task.Spec) bool {
 			s.Array = nil
 		}
 		s.After, s.HeldWith, s.Requires, s.Owner, s.Key = nil, "", nil, "", caller.UnscopedKey(s.Key)
-		*s = seal.Remove(*s)
+		*s = seal.Remove(*s).WithoutFileMetadata()
 		s.Parent, s.Depth, s.DirID = "", 0, ""
 		if s.Array != nil {
 			shape := *s.Array

@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/internal/filetree"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
 )
@@ -201,7 +202,10 @@ func (c *Client) readStoredFiles(ctx context.Context, a task.Artifacts, m blob.M
 }
 
 func fileOf(e blob.Entry) File {
-	return File{Path: string(e.Path), Size: max(0, e.Blob.Size()), Mode: e.Mode(), Modified: time.Unix(e.Modified, 0), Link: string(e.Link)}
+	return File{
+		Path: string(e.Path), Size: max(0, e.Blob.Size()), Mode: e.Mode(), Modified: time.Unix(e.Modified, int64(e.Nanos)),
+		Link: string(e.Link), HardLink: string(e.HardLink),
+	}
 }
 
 // files reads an attempt's files from the store, or else from the worker.
@@ -224,6 +228,7 @@ func (h *Handle) files(ctx context.Context, r Result, query string, read func(Fi
 	}
 	m, storeErr := h.c.store().ReadManifest(ctx, blobstore.ArtifactKey(a, a.Files))
 	if storeErr == nil {
+		slices.SortFunc(m, func(a, b blob.Entry) int { return filetree.Compare(string(a.Path), string(b.Path)) })
 		return h.c.readStoredFiles(ctx, a, m, read)
 	}
 	err := fromWorker()

@@ -90,7 +90,8 @@ func (h *Handle) outputFrom(ctx context.Context, r Result, stream Stream, has st
 	gone := has.gone + out.Gone + max(0, start-out.At())
 	// Skip empty writes, because even an empty write to an io.Pipe blocks.
 	if rest := max(out.At(), start) - start; rest < int64(len(tail)) {
-		if _, err := w.Write(tail[rest:]); err != nil {
+		end := &output.Copy{To: w, From: start + rest}
+		if _, err := end.Write(tail[rest:]); err != nil {
 			return err
 		}
 	}
@@ -324,7 +325,7 @@ func (h *Handle) filesFromWorker(ctx context.Context, r Result, query string, re
 	go func() { // exits when the transfer is complete or ctx is done
 		defer close(fetched)
 		out := &output.Copy{To: pw}
-		path := output.FilesPath(h.id, r.Attempts) + query
+		path := output.FilesPath(h.id, r.Attempts) + "?metadata=1" + strings.Replace(query, "?", "&", 1)
 		err := h.c.outputs.Insist(ctx, h.id, out, time.Since(r.Ended) < time.Minute, func() error { return h.fetchEnded(ctx, r, path, out) })
 		_ = pw.CloseWithError(err)
 	}()

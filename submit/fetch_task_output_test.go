@@ -354,6 +354,9 @@ func TestSaveFiles(t *testing.T) {
 		{name: "above", files: []tar.Header{textFile("../up", "x")}, err: "outside the directory"},
 		{name: "absolute", files: []tar.Header{textFile("/tmp/up", "x")}, err: "outside the directory"},
 		{name: "link to the parent directory", files: []tar.Header{link("l", "../x"), textFile("a", "")}, left: "l", want: []string{"a -rw-r-----"}},
+		{name: "link with a dot", files: []tar.Header{link("l", "./a")}, want: []string{"l Lrwxrwxrwx"}},
+		{name: "link that leaves through a later link", files: []tar.Header{link("l", "m/../x"), link("m", ".")}, left: "l", want: []string{"m Lrwxrwxrwx"}},
+		{name: "directory replaces a file", files: []tar.Header{folder("b")}, there: "b", overwrite: true, want: []string{"b dr-x------"}},
 		{name: "absolute link", files: []tar.Header{link("l", "/etc/passwd")}, left: "l"},
 		{
 			name: "link through another link", left: "a/b/up", want: []string{"a drwx------", "a/b Lrwxrwxrwx", "c drwx------"},

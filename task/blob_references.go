@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/mwqueue/mw/internal/blob"
@@ -32,6 +33,44 @@ type Inputs struct {
 
 	// Arguments refers to a JSON object whose fields "argv" and "payload" replace those of the spec.
 	Arguments string `json:"arguments,omitempty"`
+
+	// Metadata requires a worker that restores the files' modification times, permissions and hard links.
+	Metadata bool `json:"metadata,omitempty"`
+
+	// FilesDigest and ElementFilesDigest identify the two manifests without that metadata. They have the
+	// form of references, but name no blobs. See [Spec.WithoutFileMetadata].
+	FilesDigest        string `json:"files_digest,omitempty"`
+	ElementFilesDigest string `json:"element_files_digest,omitempty"`
+}
+
+// wordFileMetadata is the capability for [Inputs].Metadata and the digests.
+const wordFileMetadata = "file_metadata"
+
+func (in *Inputs) hasMetadata() bool {
+	return in != nil && (in.Metadata || in.FilesDigest != "" || in.ElementFilesDigest != "")
+}
+
+// WithoutFileMetadata returns a copy of the spec that does not depend on the metadata of input files, such as
+// their modification times. The copy is only for comparisons, and cannot run.
+func (s Spec) WithoutFileMetadata() Spec {
+	if s.Inputs.hasMetadata() {
+		in := *s.Inputs
+		in.Files, in.ElementFiles = cmp.Or(in.FilesDigest, in.Files), cmp.Or(in.ElementFilesDigest, in.ElementFiles)
+		in.Metadata, in.FilesDigest, in.ElementFilesDigest = false, "", ""
+		s.Inputs = &in
+	}
+	if i := slices.Index(s.Requires, wordFileMetadata); i >= 0 {
+		s.Requires = slices.Concat(s.Requires[:i], s.Requires[i+1:])
+	}
+	if s.Workflow != nil {
+		w := *s.Workflow
+		w.Plan = slices.Clone(w.Plan)
+		for i := range w.Plan {
+			w.Plan[i].Spec = w.Plan[i].Spec.WithoutFileMetadata()
+		}
+		s.Workflow = &w
+	}
+	return s
 }
 
 // wordInputs is the capability to use a blob store.
@@ -63,7 +102,7 @@ func (s *Spec) validateInputs() error {
 	case cmp.Or(in.Files, in.ElementFiles, in.Stdin, in.Arguments) != "" && (!blob.ValidPath(in.Namespace) || strings.ContainsAny(in.Namespace, "/.")):
 		return fmt.Errorf("task: spec: inputs: %.80q is not a valid namespace", in.Namespace)
 	}
-	for _, ref := range []string{in.Files, in.ElementFiles, in.Stdin, in.Arguments} {
+	for _, ref := range []string{in.Files, in.ElementFiles, in.Stdin, in.Arguments, in.FilesDigest, in.ElementFilesDigest} {
 		if ref != "" && !blob.Ref(ref).Valid() {
 			return fmt.Errorf("task: spec: inputs: %.100q is not a blob reference: want a SHA-256 in hex, a dash and a size", ref)
 		}

@@ -23,7 +23,7 @@ import (
 // If a new spec field must not be ignored by older versions, it needs a new capability.
 func Words() []string {
 	return []string{"requires", wordStdin, wordQueue, wordAfter, wordRetry, wordOnce, wordExpire, wordHeld, wordNeeds, wordAt, wordHooks, wordHeldWith, WordDrain, WordSchedule, WordArray, bulk.Capability, backlog.Capability,
-		wordEncryptedEnv, wordConstraint, signals.Capability, payloadlist.Capability,
+		wordEncryptedEnv, wordConstraint, signals.Capability, payloadlist.Capability, wordFileMetadata,
 		wordImage, wordGPUShares, gang.Capability, wordInputs, wordShell, secret.Capability, WordAfterRetries, cronsyntax.Capability, owners.Capability, lease.Capability, WordWorkflow, wordMaxMemory,
 		ControlEdit, wordDebounce, keylimit.Capability, webhook.Capability, wordPacing, wordPlaceholders}
 }
@@ -70,6 +70,7 @@ func (s Spec) WithRequires() Spec {
 	}{
 		{wordStdin, len(s.Stdin) > 0},
 		{wordInputs, s.Inputs != nil},
+		{wordFileMetadata, s.Inputs.hasMetadata()},
 		{wordQueue, s.QueueName() != DefaultQueue},
 		{wordAfter, len(s.After) > 0},
 		{wordRetry, s.Retries > 0},

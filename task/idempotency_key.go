@@ -103,7 +103,7 @@ func DigestSpec(data []byte) string {
 		if s.Source(EachItem) != "" { // the master rewrites these fields of a fan-out
 			s.Array, s.Requires = nil, nil
 		}
-		data = s.withoutAmbient().Encode()
+		data = s.withoutAmbient().WithoutFileMetadata().Encode()
 	}
 	return digest(data)
 }

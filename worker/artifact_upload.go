@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -18,7 +16,6 @@ import (
 	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/internal/spool"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/worker/account"
 	"github.com/mwqueue/mw/worker/guard"
 )
 
@@ -217,11 +214,7 @@ func (w *Worker) storeFiles(live context.Context, a *attempt, dir string, r *tas
 	files := 0
 	if !w.storeArtifacts(live, a, r, set, func(ctx context.Context, u upload) error {
 		m, err := scanArtifacts(ctx, root, u)
-		for _, e := range m {
-			if !e.Mode().IsDir() {
-				files++
-			}
-		}
+		files = m.Count()
 		data := m.Encode()
 		if len(data) > blob.MaxManifestBytes {
 			return errors.New("the list of files is too long")
@@ -238,76 +231,6 @@ func (w *Worker) storeFiles(live context.Context, a *attempt, dir string, r *tas
 	}
 	_, _ = w.dir.outputs.KeepFiles(live, a.output(), dir) // for clients that cannot use the store
 	return true
-}
-
-// scanArtifacts returns the manifest of a scratch directory, and adds its files to u. Like
-// [output.Store.KeepFiles], it skips special files and files that the command could not read.
-func scanArtifacts(ctx context.Context, root *os.Root, u upload) (blob.Manifest, error) {
-	top, err := root.Stat(".")
-	if err != nil {
-		return nil, err
-	}
-	var entries []blob.Entry
-	var visit func(name string) error
-	visit = func(name string) error {
-		info, err := root.Lstat(name)
-		if err != nil {
-			return err
-		}
-		e := blob.Entry{Path: blob.Name(name), Perm: info.Mode().Perm(), Modified: info.ModTime().Unix()}
-		switch {
-		case info.IsDir():
-		case info.Mode().Type() == fs.ModeSymlink:
-			var target string
-			target, err = root.Readlink(name)
-			e.Link = blob.Name(target)
-		case info.Mode().IsRegular():
-			e.Blob, err = u.add(ctx, func() (io.ReadCloser, error) { return openArtifact(root, top, name) })
-		default:
-			return nil
-		}
-		if err == nil && name != "." {
-			if entries = append(entries, e); len(entries) > blob.MaxEntries {
-				return fmt.Errorf("more than %d files", blob.MaxEntries)
-			}
-		}
-		if err != nil || !info.IsDir() {
-			return err
-		}
-		children, err := readNames(root, name)
-		for _, child := range children {
-			if err := visit(strings.TrimPrefix(name+"/", "./") + child); err != nil && !errors.Is(err, fs.ErrPermission) {
-				return err
-			}
-		}
-		return err
-	}
-	if err := visit("."); err != nil {
-		return nil, err
-	}
-	return blob.NewManifest(entries)
-}
-
-// readNames lists a directory. Unlike package io/fs, it accepts names that are not UTF-8.
-func readNames(root *os.Root, dir string) ([]string, error) {
-	f, err := root.OpenFile(dir, os.O_RDONLY|syscall.O_DIRECTORY, 0)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return f.Readdirnames(0)
-}
-
-// openArtifact opens a file of a scratch directory, which another command may have replaced.
-func openArtifact(root *os.Root, top fs.FileInfo, name string) (io.ReadCloser, error) {
-	f, err := root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
-	if err != nil {
-		return nil, err
-	}
-	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() || !account.MayRead(top, info) {
-		return nil, errors.Join(cmp.Or(err, fs.ErrPermission), f.Close())
-	}
-	return f, nil
 }
 
 // storeOutput uploads the parts of an attempt's output and result that its record will not keep. A

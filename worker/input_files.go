@@ -12,9 +12,6 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-	"golang.org/x/sys/unix"
-
 	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/dependency"
@@ -201,96 +198,6 @@ func (w *Worker) listInputs(ctx context.Context, a *attempt) (l fileList, err er
 	}
 	l.entries, err = blob.NewManifest(l.entries)
 	return l, err
-}
-
-// placedInputs records the state of the inputs in a scratch directory before the command started.
-type placedInputs struct {
-	root    *os.Root
-	entries []blob.Entry
-	stats   []unix.Stat_t // by index; set only for regular files
-}
-
-// placeInputs copies an attempt's input files into its scratch directory. It returns nil if there
-// are none. Otherwise the caller must close the result's root, even after an error.
-func (w *Worker) placeInputs(ctx context.Context, a *attempt, dir string) (p *placedInputs, err error) {
-	if a.spec.Inputs == nil {
-		return nil, nil
-	}
-	defer a.showTransfer("downloading inputs")()
-	l, err := w.listInputs(ctx, a)
-	if err != nil || len(l.entries) == 0 {
-		return nil, err
-	}
-	p = &placedInputs{entries: l.entries, stats: make([]unix.Stat_t, len(l.entries))}
-	if p.root, err = os.OpenRoot(dir); err != nil {
-		return nil, err
-	}
-	modified := time.Now().Add(-2 * time.Second) // any write by the command changes this time
-	g, copying := errgroup.WithContext(ctx)
-	g.SetLimit(blobstore.Concurrency)
-	for i := 0; i < len(p.entries) && err == nil && copying.Err() == nil; i++ {
-		switch e := p.entries[i]; {
-		case e.Blob != "":
-			g.Go(func() error { return w.placeFile(copying, a, p.root, e, l.keys[e.Blob], modified, &p.stats[i]) })
-			continue
-		case e.Link != "":
-			err = p.root.Symlink(string(e.Link), string(e.Path))
-		default:
-			err = p.root.Mkdir(string(e.Path), e.Perm|0o700)
-		}
-		if user := a.runAs().Credential(); user != nil && err == nil {
-			err = p.root.Lchown(string(p.entries[i].Path), int(user.Uid), int(user.Gid))
-		}
-	}
-	return p, cmp.Or(g.Wait(), err, ctx.Err())
-}
-
-func (w *Worker) placeFile(ctx context.Context, a *attempt, root *os.Root, e blob.Entry, key string, modified time.Time, stat *unix.Stat_t) error {
-	f, err := root.OpenFile(string(e.Path), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	err = w.blobs.cache.Copy(ctx, w.blobs.Store(downloadPatience), key, f)
-	if user := a.runAs().Credential(); user != nil && err == nil {
-		err = f.Chown(int(user.Uid), int(user.Gid))
-	}
-	if err == nil {
-		err = cmp.Or(f.Chmod(e.Perm|0o400), root.Chtimes(string(e.Path), modified, modified), unix.Fstat(int(f.Fd()), stat))
-	}
-	if err = cmp.Or(err, f.Close()); err != nil {
-		return fmt.Errorf("%s: %w", e.Path, err)
-	}
-	return nil
-}
-
-// removeUnchanged removes the inputs that the command has not changed, so that they are not kept as
-// the task's files. A directory stays if it is not empty.
-func (p *placedInputs) removeUnchanged() {
-	for i, e := range slices.Backward(p.entries) {
-		name := string(e.Path)
-		info, err := p.root.Lstat(name)
-		unchanged := err == nil && info.Mode().Type() == e.Mode().Type()
-		switch {
-		case unchanged && e.Blob != "":
-			unchanged = isUnchanged(p.root, name, &p.stats[i])
-		case unchanged && e.Link != "":
-			target, _ := p.root.Readlink(name)
-			unchanged = target == string(e.Link)
-		}
-		if unchanged {
-			_ = p.root.Remove(name)
-		}
-	}
-}
-
-func isUnchanged(root *os.Root, name string, before *unix.Stat_t) bool {
-	f, err := root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	var now unix.Stat_t
-	return unix.Fstat(int(f.Fd()), &now) == nil && now.Ino == before.Ino && now.Size == before.Size && now.Mtim == before.Mtim && now.Ctim == before.Ctim
 }
 
 // downloadStdin writes a stdin from the store to a file, and returns the path. The caller must

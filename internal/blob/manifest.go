@@ -2,6 +2,7 @@ package blob
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 )
 
@@ -30,6 +32,29 @@ type Entry struct {
 	Link     Name        `json:"link,omitempty"`
 	Perm     fs.FileMode `json:"mode,omitempty"`
 	Modified int64       `json:"modified,omitempty"` // Unix seconds
+
+	// A reader that ignores the fields below still obtains the right content for every path.
+	Nanos    int  `json:"nanos,omitempty"`     // the fraction of Modified
+	Epoch    bool `json:"epoch,omitempty"`     // Modified is 0 because the time is the start of 1970, not unknown
+	Sticky   bool `json:"sticky,omitempty"`    // a directory has the sticky bit
+	HardLink Name `json:"hard_link,omitempty"` // the path of the same file's only entry without HardLink
+}
+
+// NewEntry returns an entry with the permissions and the modification time of a local file.
+func NewEntry(name string, info fs.FileInfo) Entry {
+	t := info.ModTime()
+	return Entry{
+		Path: Name(name), Perm: info.Mode().Perm(), Sticky: info.IsDir() && info.Mode()&fs.ModeSticky != 0,
+		Modified: t.Unix(), Nanos: t.Nanosecond(), Epoch: t.Unix() == 0,
+	}
+}
+
+// ModTime returns the entry's modification time, or the zero time if it is unknown.
+func (e Entry) ModTime() time.Time {
+	if e.Modified == 0 && !e.Epoch {
+		return time.Time{}
+	}
+	return time.Unix(e.Modified, int64(e.Nanos))
 }
 
 // Mode returns the entry's type and permissions.
@@ -39,6 +64,8 @@ func (e Entry) Mode() fs.FileMode {
 		return e.Perm
 	case e.Link != "":
 		return e.Perm | fs.ModeSymlink
+	case e.Sticky:
+		return e.Perm | fs.ModeDir | fs.ModeSticky
 	}
 	return e.Perm | fs.ModeDir
 }
@@ -76,10 +103,15 @@ func (e *ConflictError) Error() string {
 	return fmt.Sprintf("two different files have the path %q", e.Path)
 }
 
-// NewManifest sorts the entries in place and merges duplicates. It returns a [ConflictError] if two
-// entries with the same path differ in type or content.
+// NewManifest sorts the entries in place and keeps the newest of any duplicates. It returns a
+// [ConflictError] if two entries with the same path differ in type or content.
 func NewManifest(entries []Entry) (Manifest, error) {
-	slices.SortStableFunc(entries, func(a, b Entry) int { return strings.Compare(string(a.Path), string(b.Path)) })
+	slices.SortStableFunc(entries, func(a, b Entry) int {
+		if a.Path != b.Path {
+			return cmp.Compare(a.Path, b.Path)
+		}
+		return cmp.Or(b.ModTime().Compare(a.ModTime()), cmp.Compare(a.Perm, b.Perm))
+	})
 	entries = slices.CompactFunc(entries, func(a, b Entry) bool { return a.Path == b.Path && a.Blob == b.Blob && a.Link == b.Link })
 	for i := 1; i < len(entries); i++ {
 		if entries[i].Path == entries[i-1].Path {
@@ -87,6 +119,29 @@ func NewManifest(entries []Entry) (Manifest, error) {
 		}
 	}
 	return entries, nil
+}
+
+// Count returns the number of files and symbolic links. If there are none, it counts the directories.
+func (m Manifest) Count() (files int) {
+	for _, e := range m {
+		if !e.Mode().IsDir() {
+			files++
+		}
+	}
+	return cmp.Or(files, len(m))
+}
+
+// Digest identifies the tree's paths, contents and executable bits. It equals the reference of the manifest
+// that version 1.1.0 uploads for the same tree, so idempotency keys stay valid across versions.
+func (m Manifest) Digest() Ref {
+	plain := make(Manifest, len(m))
+	for i, e := range m {
+		plain[i] = Entry{Path: e.Path, Blob: e.Blob, Link: e.Link, Perm: 0o644}
+		if e.Mode().IsDir() || e.Perm&0o100 != 0 {
+			plain[i].Perm = 0o755
+		}
+	}
+	return Sum(plain.Encode())
 }
 
 // Encode is the inverse of [ParseManifest].
@@ -141,7 +196,7 @@ func (m Manifest) Below(dir string) (below Manifest) {
 		if !ok {
 			break
 		}
-		e.Path = Name(rest)
+		e.Path, e.HardLink = Name(rest), Name(strings.TrimPrefix(string(e.HardLink), prefix))
 		below = append(below, e)
 	}
 	return below

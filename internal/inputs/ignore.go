@@ -2,96 +2,81 @@ package inputs
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
-	"path"
 	"path/filepath"
-	"slices"
+	"regexp"
 	"strings"
+
+	"github.com/git-pkgs/gitignore"
 )
 
 // ignoreFile lists the files that are not uploaded from a directory, in the syntax of .gitignore.
 const ignoreFile = ".mwignore"
 
-// An ignoreRule is one line of an ignore file.
-type ignoreRule struct {
-	dir     string   // the prefix of the paths below the ignore file; empty, or ending with a slash
-	pattern []string // one glob per path element
-	negated bool
-	dirOnly bool
-}
+// ignoreRules holds the ignore files of one input. Paths are relative to the scratch directory.
+type ignoreRules struct{ matcher gitignore.Matcher }
 
-// ignoreRules holds the rules that apply to a directory. A later rule overrides an earlier rule.
-type ignoreRules []ignoreRule
-
-// withFile returns the rules plus those of the ignore file in the local directory dir. The name is
-// the directory's path in the scratch directory.
-func (rules ignoreRules) withFile(dir, name string) (ignoreRules, error) {
-	data, err := os.ReadFile(filepath.Join(dir, ignoreFile))
+// load adds the ignore file of the local directory dir, whose path in the scratch directory is name.
+func (r *ignoreRules) load(dir, name string) error {
+	file := filepath.Join(dir, ignoreFile)
+	data, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
-		return rules, nil
+		return nil
 	}
-	return slices.Concat(rules, parseIgnore(string(data), name)), err
+	if err != nil {
+		return err
+	}
+	if err := checkIgnoreFile(string(data)); err != nil {
+		return fmt.Errorf("%s: %w", file, err)
+	}
+	r.add(string(data), name)
+	return nil
 }
 
-func parseIgnore(text, dir string) (rules ignoreRules) {
-	if dir += "/"; dir == "./" {
+func (r *ignoreRules) add(text, dir string) {
+	if dir == "." {
 		dir = ""
 	}
-	for line := range strings.Lines(strings.TrimPrefix(text, "\uFEFF")) {
+	// The matcher differs from Git in two rules: a pattern that ends with a single backslash matches nothing,
+	// and a double backslash does not protect a trailing space.
+	var patterns []byte
+	for line := range strings.Lines(text) {
 		line = strings.TrimRight(line, "\r\n")
-		for strings.HasSuffix(line, " ") && !strings.HasSuffix(line, `\ `) {
-			line = line[:len(line)-1]
+		trimmed := strings.TrimRight(line, " ")
+		if backslashes := len(trimmed) - len(strings.TrimRight(trimmed, `\`)); backslashes%2 == 0 {
+			patterns = fmt.Appendln(patterns, trimmed)
+		} else if line != trimmed {
+			patterns = fmt.Appendln(patterns, line)
 		}
-		if line == "" || line[0] == '#' {
+	}
+	r.matcher.AddPatterns(patterns, dir)
+}
+
+// includeSubdirectories overrides the rules that exclude a direct subdirectory of dir.
+func (r *ignoreRules) includeSubdirectories(dir string) { r.add("!/*/", dir) }
+
+func (r *ignoreRules) excludes(name string, isDir bool) bool { return r.matcher.MatchPath(name, isDir) }
+
+// patternToken matches an escaped character or a bracket expression.
+var patternToken = regexp.MustCompile(`\\.|\[[!^]?\]?(?:\[:[a-z]+:\]|\\.|[^\]\\])*\]`)
+
+// checkIgnoreFile rejects the rules that would silently exclude less than their author expects. The matcher
+// splits a pattern at every slash, whereas Git also accepts a slash in brackets or after a backslash.
+func checkIgnoreFile(text string) error {
+	if strings.Contains(text, "\x00") {
+		return errors.New("the file contains NUL bytes; save it as UTF-8")
+	}
+	for i, line := range strings.Split(strings.TrimPrefix(text, "\uFEFF"), "\n") {
+		if strings.HasPrefix(line, "#") {
 			continue
 		}
-		r := ignoreRule{dir: dir}
-		line, r.negated = strings.CutPrefix(line, "!")
-		line, r.dirOnly = strings.CutSuffix(line, "/")
-		if !strings.Contains(line, "/") {
-			line = "**/" + line
-		}
-		if strings.HasSuffix(line, "/**") { // matches the directory's contents, but not the directory
-			line += "/*"
-		}
-		r.pattern = strings.Split(strings.ReplaceAll(strings.TrimPrefix(line, "/"), "[!", "[^"), "/")
-		rules = append(rules, r)
-	}
-	return rules
-}
-
-// excludes reports whether the entry with the given path in the scratch directory is ignored.
-func (rules ignoreRules) excludes(name string, isDir bool) bool {
-	for _, r := range slices.Backward(rules) {
-		if rest, below := strings.CutPrefix(name, r.dir); below && (isDir || !r.dirOnly) && matchElements(r.pattern, strings.Split(rest, "/")) {
-			return !r.negated
+		for _, token := range patternToken.FindAllString(line, -1) {
+			if strings.Contains(token, "/") {
+				return fmt.Errorf("line %d: %#q is not supported: write / without a backslash or brackets, and ? instead of [^/]", i+1, token)
+			}
 		}
 	}
-	return false
-}
-
-// matchElements matches a path against globs, of which ** matches any number of path elements.
-func matchElements(globs, elements []string) bool {
-	// After a mismatch, only the latest ** has to absorb one more element.
-	star, absorbed, g := -1, 0, 0
-	for e := 0; e < len(elements); {
-		switch {
-		case g < len(globs) && globs[g] == "**":
-			star, absorbed, g = g, e, g+1
-		case g < len(globs) && matchGlob(globs[g], elements[e]):
-			g, e = g+1, e+1
-		case star >= 0:
-			absorbed++
-			g, e = star+1, absorbed
-		default:
-			return false
-		}
-	}
-	return g == len(globs)
-}
-
-func matchGlob(glob, element string) bool {
-	matches, _ := path.Match(glob, element) // as in Git, a malformed pattern matches nothing
-	return matches
+	return nil
 }

@@ -19,13 +19,15 @@ import (
 
 	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/internal/filetree"
 )
 
 // A Set is one input of a task: a single blob, or a manifest and its files.
 type Set struct {
 	Root       Blob
 	IsManifest bool
-	Files      []Blob // without duplicates
+	Files      []Blob   // without duplicates
+	Digest     blob.Ref // see [blob.Manifest.Digest]
 }
 
 // A Blob is content that may have to be uploaded.
@@ -45,9 +47,10 @@ type Scanner struct {
 	Warn func(text string)
 
 	entries []blob.Entry
-	sources map[blob.Ref]string // local paths
-	hashes  map[string]blob.Ref // by local path
-	added   map[[2]string]bool  // the groups and paths that have been added
+	sources map[blob.Ref]string            // local paths
+	hashes  map[string]blob.Ref            // by local path
+	added   map[[2]string]bool             // the groups and paths that have been added
+	links   map[string]*filetree.HardLinks // by group
 }
 
 // Destination returns the path of an input in the scratch directory. A path below the current
@@ -74,6 +77,7 @@ func (s *Scanner) AddForElement(ctx context.Context, local string) error {
 func (s *Scanner) add(ctx context.Context, group, local string) error {
 	if s.added == nil {
 		s.added, s.sources = map[[2]string]bool{}, map[blob.Ref]string{}
+		s.links = map[string]*filetree.HardLinks{}
 	}
 	if s.added[[2]string{group, local}] {
 		return nil
@@ -90,16 +94,19 @@ func (s *Scanner) add(ctx context.Context, group, local string) error {
 	if err != nil {
 		return err
 	}
-	w := walk{s, group}
+	if s.links[group] == nil {
+		s.links[group] = new(filetree.HardLinks)
+	}
+	w := walk{s, group, new(ignoreRules)}
 	if err := w.append(".", blob.Entry{Perm: 0o755}); err != nil {
 		return err
 	}
-	var rules ignoreRules
 	for dir, rest := ".", name; name != "."; { // visits the parents
 		if info.IsDir() {
-			if rules, err = rules.withFile(dir, dir); err != nil {
+			if err := w.rules.load(dir, dir); err != nil {
 				return err
 			}
+			w.rules.includeSubdirectories(dir) // a path that the user names is always uploaded
 		}
 		element, after, more := strings.Cut(rest, "/")
 		if dir, rest = path.Join(dir, element), after; !more {
@@ -109,13 +116,14 @@ func (s *Scanner) add(ctx context.Context, group, local string) error {
 			return err
 		}
 	}
-	return w.visit(ctx, local, name, info, rules)
+	return w.visit(ctx, local, name, info)
 }
 
 // A walk adds entries to one top-level directory of the manifest, or to its root.
 type walk struct {
 	*Scanner
 	group string
+	rules *ignoreRules
 }
 
 func (w walk) append(name string, e blob.Entry) error {
@@ -138,15 +146,13 @@ func (s *Scanner) compact() (err error) {
 
 var errTooMany = fmt.Errorf("the inputs have more than %d files and directories; list the unneeded ones in %s, or pack them into an archive", blob.MaxEntries, ignoreFile)
 
-func (w walk) visit(ctx context.Context, local, name string, info fs.FileInfo, rules ignoreRules) (err error) {
-	e := blob.Entry{Perm: 0o644} // as in Git, only the executable bit is kept
-	if info.Mode()&0o100 != 0 {
-		e.Perm = 0o755
-	}
+func (w walk) visit(ctx context.Context, local, name string, info fs.FileInfo) (err error) {
+	e := blob.NewEntry(name, info)
 	switch {
 	case info.IsDir():
-		return w.visitDir(ctx, local, name, rules)
+		return w.visitDir(ctx, local, name, e)
 	case info.Mode().IsRegular():
+		e.HardLink = blob.Name(w.links[w.group].Add(path.Join(w.group, name), info))
 		e.Blob, err = w.hash(ctx, local)
 	case info.Mode().Type() == fs.ModeSymlink:
 		var target string
@@ -164,22 +170,22 @@ func (w walk) visit(ctx context.Context, local, name string, info fs.FileInfo, r
 	return w.append(name, e)
 }
 
-func (w walk) visitDir(ctx context.Context, local, name string, rules ignoreRules) error {
+func (w walk) visitDir(ctx context.Context, local, name string, e blob.Entry) error {
 	children, err := os.ReadDir(local)
 	if err == nil {
-		rules, err = rules.withFile(local, name)
+		err = w.rules.load(local, name)
 	}
 	if err == nil {
-		err = w.append(name, blob.Entry{Perm: 0o755})
+		err = w.append(name, e)
 	}
 	for _, child := range children {
 		childName := path.Join(name, child.Name())
-		if err != nil || rules.excludes(childName, child.IsDir()) {
+		if err != nil || w.rules.excludes(childName, child.IsDir()) {
 			continue
 		}
 		var info fs.FileInfo
 		if info, err = child.Info(); err == nil {
-			err = w.visit(ctx, local+"/"+child.Name(), childName, info, rules)
+			err = w.visit(ctx, local+"/"+child.Name(), childName, info)
 		}
 	}
 	return err
@@ -213,7 +219,7 @@ func (s *Scanner) hash(ctx context.Context, local string) (blob.Ref, error) {
 
 // Finish returns the manifest of the paths that have been added, and starts a new manifest.
 func (s *Scanner) Finish() (Set, error) {
-	defer func() { s.entries, s.sources, s.added = nil, nil, nil }()
+	defer func() { s.entries, s.sources, s.added, s.links = nil, nil, nil, nil }()
 	if err := s.compact(); err != nil {
 		return Set{}, err
 	}
@@ -222,6 +228,7 @@ func (s *Scanner) Finish() (Set, error) {
 		return Set{}, errTooMany
 	}
 	set := Set{Root: Blob{blob.Sum(data), "the list of inputs", blob.Bytes(data)}, IsManifest: true}
+	set.Digest = blob.Manifest(s.entries).Digest()
 	for _, e := range s.entries {
 		if local, ok := s.sources[e.Blob]; ok {
 			delete(s.sources, e.Blob)

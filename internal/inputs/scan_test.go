@@ -1,6 +1,8 @@
 package inputs
 
 import (
+	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -15,6 +17,7 @@ import (
 func TestIgnoreRules(t *testing.T) {
 	for _, c := range []struct{ rules, ignored, kept string }{
 		{"*.o", "a.o x/y/b.o d.o/", "a.oo"},
+		{"key[-_]*.pem\ndump[[:digit:]]\n[]x]", "key_1.pem key-.pem dump7 ]", "key1.pem dumpx"},
 		{"/build", "build build/", "x/build"},
 		{"build/", "build/ x/build/", "build"},
 		{"doc/*.txt", "doc/a.txt", "x/doc/a.txt doc/y/a.txt"},
@@ -25,7 +28,8 @@ func TestIgnoreRules(t *testing.T) {
 		{"#x\n\\#y\n\\!z", "#y !z", "#x"},
 		{"[!a]?\n[", "bx", "ax ["},
 	} {
-		rules := parseIgnore(c.rules, ".")
+		var rules ignoreRules
+		rules.add(c.rules, ".")
 		for want, names := range map[bool]string{true: c.ignored, false: c.kept} {
 			for name := range strings.FieldsSeq(names) {
 				if path, isDir := strings.CutSuffix(name, "/"); rules.excludes(path, isDir) != want {
@@ -39,17 +43,53 @@ func TestIgnoreRules(t *testing.T) {
 func FuzzIgnoreRules(f *testing.F) {
 	f.Add("a/**/b\n!*.c/", "a/x/b")
 	f.Fuzz(func(t *testing.T, text, name string) {
-		if parseIgnore(text, "sub").excludes("other/"+name, true) {
+		_ = checkIgnoreFile(text)
+		var rules ignoreRules
+		if rules.add(text, "sub"); rules.excludes("other/"+name, true) {
 			t.Errorf("the rules of a directory apply outside it")
 		}
-		parseIgnore(text, ".").excludes(name, false)
+		rules.excludes("sub/"+name, false)
 	})
+}
+
+func TestUnsupportedIgnoreRulesAreRejected(t *testing.T) {
+	for text, rejected := range map[string]bool{
+		"[^/]*.pem": true, `a\/b`: true, "\xff\xfea\x00": true,
+		"[Bb]in/[Dd]ebug": false, "# [a/b]": false, `\[a/b]`: false, `a\\/b`: false,
+	} {
+		if err := checkIgnoreFile(text); (err != nil) != rejected {
+			t.Errorf("%q: got %v", text, err)
+		}
+	}
+}
+
+// The digest is the hash of the manifest that version 1.1.0 uploads, whatever the metadata is.
+func TestDigestIgnoresMetadata(t *testing.T) {
+	t.Chdir(t.TempDir())
+	check(t, errors.Join(os.Mkdir("d", 0o700), os.WriteFile("d/a", nil, 0o700), os.Link("d/a", "d/b")))
+	const manifest = `{"path":"d","mode":493}
+{"path":"d/a","blob":"%[1]s","mode":493}
+{"path":"d/b","blob":"%[1]s","mode":493}
+`
+	want := blob.Sum(fmt.Appendf(nil, manifest, blob.Sum(nil)))
+	var s Scanner
+	check(t, s.Add(t.Context(), "d"))
+	if set, err := s.Finish(); err != nil || set.Digest != want || set.Root.Ref == want || len(set.Files) != 1 {
+		t.Errorf("got %+v, %v; want the digest %s", set, err, want)
+	}
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 func TestScanner(t *testing.T) {
 	top := t.TempDir()
 	for name, text := range map[string]string{
-		"here/.mwignore": "*.tmp\n/src/cache/", "here/src/.mwignore": "!keep.tmp", "here/src/run.py": "1", "here/src/a.tmp": "2", "here/src/keep.tmp": "3",
+		"here/.mwignore": "*.tmp\n/src/cache/\nsrc", "here/src/.mwignore": "!keep.tmp", "here/src/run.py": "1", "here/src/a.tmp": "2", "here/src/keep.tmp": "3",
 		"here/src/cache/x": "4", "here/deep/er/b.tmp": "1", "elsewhere/data.csv": "5", "here/data.csv": "6",
 	} {
 		path := filepath.Join(top, name)

@@ -1,6 +1,9 @@
 package output
 
 import (
+	"archive/tar"
+	"bytes"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -35,6 +38,20 @@ func TestConcurrentDownloadsShareADirectory(t *testing.T) {
 			if got, err := os.ReadFile(filepath.Join(dir, name)); string(got) != name+name {
 				t.Errorf("overwrite %v: %s has %q, %v", overwrite, name, got, err)
 			}
+		}
+	}
+}
+
+func TestTruncatedArchiveIsAnError(t *testing.T) {
+	var archive bytes.Buffer
+	w := tar.NewWriter(&archive)
+	if err := errors.Join(w.WriteHeader(&tar.Header{Name: "a"}), w.WriteHeader(&tar.Header{Name: "b"}), w.Close()); err != nil {
+		t.Fatal(err)
+	}
+	for n := range archive.Len() + 1 {
+		err := ReadFiles(bytes.NewReader(archive.Bytes()[:n]), func(File, io.Reader) error { return nil })
+		if (err == nil) != (n == archive.Len()) {
+			t.Errorf("%d of %d bytes: got %v", n, archive.Len(), err)
 		}
 	}
 }

@@ -27,6 +27,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/direct"
+	"github.com/mwqueue/mw/internal/filetree"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -137,6 +138,11 @@ func (f *Fetcher) Fetch(ctx context.Context, at Place, path string, out *Copy) e
 	default:
 		return fmt.Errorf("worker at %s: %w: %s", at, ErrNoOutput, resp.Status)
 	}
+	format := resp.Header.Get(filetree.FormatHeader)
+	if out.N > 0 && format != out.format {
+		return fmt.Errorf("worker at %s: %w: its version changed during the download; try again", at, ErrNoOutput)
+	}
+	out.format = format
 	if _, err := io.CopyN(io.Discard, resp.Body, from); err != nil {
 		return fmt.Errorf("worker at %s: %w", at, err)
 	}
@@ -199,12 +205,19 @@ type Copy struct {
 	Gone  int64  // bytes skipped because the worker had discarded them
 	Err   error  // the error returned by the To writer, if any
 	Wrote func() // optional callback, called after each write
+
+	format string // the layout of the archive that is being copied
 }
 
 // At returns the offset of the next byte to fetch.
 func (c *Copy) At() int64 { return c.From + c.N + c.Gone }
 
+// Write writes p to the destination. If the destination has a method SetOffset, Write first passes it the
+// offset of p in the output, which reveals any lost part.
 func (c *Copy) Write(p []byte) (int, error) {
+	if to, ok := c.To.(interface{ SetOffset(int64) }); ok {
+		to.SetOffset(c.At())
+	}
 	n, err := c.To.Write(p)
 	c.N += int64(n)
 	if err != nil {

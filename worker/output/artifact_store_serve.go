@@ -2,6 +2,7 @@ package output
 
 import (
 	"archive/tar"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/diskspace"
+	"github.com/mwqueue/mw/internal/filetree"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
 )
@@ -55,15 +57,16 @@ func (s *Store) KeepFiles(ctx context.Context, a Attempt, dir string) (files int
 	return files, nil
 }
 
-// measure returns the number of files in a directory tree and their disk usage.
+// measure returns the number of files in a directory tree and their disk usage. If the tree has only
+// directories, it counts those.
 func measure(dir string) (files int, bytes int64, err error) {
 	root, err := os.OpenRoot(dir) // another command of the same user may still swap in symlinks
 	if err != nil {
 		return 0, 0, ignoreDenied(err)
 	}
 	defer root.Close()
-	entries := 0
-	err = fs.WalkDir(root.FS(), ".", func(_ string, e fs.DirEntry, err error) error {
+	entries, dirs := 0, 0
+	err = filetree.Walk(root, func(name string, e fs.DirEntry, err error) error {
 		if err != nil {
 			return ignoreDenied(err)
 		}
@@ -73,13 +76,15 @@ func measure(dir string) (files int, bytes int64, err error) {
 		bytes += block
 		if isKept(e.Type()) && !e.IsDir() {
 			files++
+		} else if e.IsDir() && name != "." {
+			dirs++
 		}
 		if info, err := e.Info(); err == nil && e.Type().IsRegular() {
 			bytes += info.Size()
 		}
 		return nil
 	})
-	return files, bytes, err
+	return cmp.Or(files, dirs), bytes, err
 }
 
 // ignoreDenied returns nil for permission errors, so that a walk skips unreadable entries.
@@ -112,20 +117,24 @@ func (s *Store) remove(name string) error {
 	return RemoveTree(filepath.Join(s.cfg.Dir, name))
 }
 
-// writeTar writes the files in root as a tar archive. If the list parameter is true, it writes only
-// the headers. The archive is deterministic. Symlinks are not followed, and files that the
-// attempt's user could not read are omitted.
-//
-// The skip parameter is the number of bytes to omit from the start of the archive. File content in
-// the omitted part is not read.
-func writeTar(w io.Writer, root *os.Root, list bool, skip int64) error {
-	rest := &skipWriter{w: w, skip: skip}
+// tarOptions selects the form of an archive.
+type tarOptions struct {
+	list     bool  // write only the headers
+	metadata bool  // include hard links, sticky bits and fractions of seconds
+	skip     int64 // the number of bytes to omit from the start; file content in that part is not read
+}
+
+// writeTar writes the files in root as a tar archive. The archive is deterministic. Symlinks are not
+// followed, and files that the attempt's user could not read are omitted.
+func writeTar(w io.Writer, root *os.Root, how tarOptions) error {
+	var links filetree.HardLinks
+	rest := &skipWriter{w: w, skip: how.skip}
 	archive := tar.NewWriter(rest)
 	top, err := root.Stat(".")
 	if err != nil {
 		return err
 	}
-	err = fs.WalkDir(root.FS(), ".", func(path string, e fs.DirEntry, err error) error {
+	err = filetree.Walk(root, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || path == "." || !isKept(e.Type()) {
 			return ignoreDenied(err)
 		}
@@ -134,7 +143,7 @@ func writeTar(w io.Writer, root *os.Root, list bool, skip int64) error {
 			return err
 		}
 		var f *os.File
-		if e.Type().IsRegular() && !list {
+		if e.Type().IsRegular() {
 			if f, info, err = openRegular(root, path); err != nil {
 				return ignoreDenied(err)
 			}
@@ -143,20 +152,18 @@ func writeTar(w io.Writer, root *os.Root, list bool, skip int64) error {
 		if e.Type().IsRegular() && !account.MayRead(top, info) {
 			return nil
 		}
-		h := &tar.Header{Name: path, Mode: int64(info.Mode().Perm()), ModTime: info.ModTime().Truncate(time.Second), Format: tar.FormatPAX}
-		switch {
-		case e.IsDir():
-			h.Typeflag, h.Name = tar.TypeDir, path+"/"
-		case e.Type().IsRegular():
-			h.Typeflag, h.Size = tar.TypeReg, info.Size()
-		default:
-			h.Typeflag = tar.TypeSymlink
-			if h.Linkname, err = root.Readlink(path); err != nil {
+		mode, modified, link := info.Mode(), info.ModTime(), links.Add(path, info)
+		if !how.metadata {
+			mode, modified, link = mode&^fs.ModeSticky, modified.Truncate(time.Second), ""
+		}
+		if mode.Type() == fs.ModeSymlink {
+			if link, err = root.Readlink(path); err != nil {
 				return err
 			}
 		}
-		if list && h.Size > 0 {
-			h.PAXRecords, h.Size = map[string]string{task.SizeRecord: fmt.Sprint(h.Size)}, 0
+		h := filetree.TarHeader(path, mode, info.Size(), modified, link)
+		if how.list && h.Size > 0 {
+			h.PAXRecords[task.SizeRecord], h.Size = fmt.Sprint(h.Size), 0
 		}
 		if err := archive.WriteHeader(h); err != nil || h.Size == 0 {
 			return err
@@ -173,7 +180,10 @@ func writeTar(w io.Writer, root *os.Root, list bool, skip int64) error {
 		_, err = io.Copy(archive, f)
 		return err
 	})
-	return errors.Join(err, archive.Close())
+	if err != nil {
+		return err // an incomplete archive must not get an end marker
+	}
+	return archive.Close()
 }
 
 // openRegular opens a file that was listed as a regular file. If a command has since replaced it
@@ -217,13 +227,17 @@ func (s *Store) getFiles(rw http.ResponseWriter, r *http.Request) {
 	}
 	defer root.Close()
 	rw.Header().Set("Content-Type", "application/x-tar")
-	skip := rangeStart(r)
-	if skip > 0 {
+	query := r.URL.Query()
+	how := tarOptions{list: query.Get("list") == "1", metadata: query.Get("metadata") == "1", skip: rangeStart(r)}
+	if how.metadata {
+		rw.Header().Set(filetree.FormatHeader, "metadata")
+	}
+	if how.skip > 0 {
 		rw.WriteHeader(http.StatusPartialContent)
 		_ = http.NewResponseController(rw).Flush() // send the header now, because skipping can be slow
 	}
 	done := s.readers.begin(a.file(filesStream))
-	err = writeTar(rw, root, r.URL.Query().Get("list") == "1", skip)
+	err = writeTar(rw, root, how)
 	done(err == nil, time.Now())
 	if err != nil && r.Context().Err() == nil {
 		s.cfg.Log.Warn().Str("task", string(id)).Err(err).Msg("cannot serve files")

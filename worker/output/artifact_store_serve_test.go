@@ -138,15 +138,14 @@ func entries(t *testing.T, archive []byte) (all []string) {
 	}
 }
 
-func TestEmptyDirectoriesAndSpecialFilesAreNotKept(t *testing.T) {
+func TestEmptyScratchDirectoriesAndSpecialFilesAreNotKept(t *testing.T) {
 	s := testStore(t)
 	a := Attempt{"t", "task-0000000001", 1}
 	for name, leave := range map[string]func(dir string) error{
-		"empty":       func(string) error { return nil },
-		"directories": func(dir string) error { return os.MkdirAll(filepath.Join(dir, "a", "b"), 0o500) },
-		"a pipe":      func(dir string) error { return syscall.Mkfifo(filepath.Join(dir, "pipe"), 0o600) },
-		"nothing":     os.Remove,
-		"a link":      func(dir string) error { return errors.Join(os.Remove(dir), os.Symlink(t.TempDir(), dir)) },
+		"empty":   func(string) error { return nil },
+		"a pipe":  func(dir string) error { return syscall.Mkfifo(filepath.Join(dir, "pipe"), 0o600) },
+		"nothing": os.Remove,
+		"a link":  func(dir string) error { return errors.Join(os.Remove(dir), os.Symlink(t.TempDir(), dir)) },
 	} {
 		dir := filepath.Join(t.TempDir(), "scratch")
 		if err := errors.Join(os.Mkdir(dir, 0o700), leave(dir)); err != nil {
@@ -191,6 +190,9 @@ func TestFilesArePruned(t *testing.T) {
 // copyTree is used when the shared directory is on another file system.
 func TestCopyIsLikeTheOriginal(t *testing.T) {
 	from, to := scratch(t, "from"), filepath.Join(t.TempDir(), "to")
+	if err := os.Link(from+"/empty", from+"/sub/linked"); err != nil {
+		t.Fatal(err)
+	}
 	if err := copyTree(t.Context(), from, to); err != nil {
 		t.Fatal(err)
 	}
@@ -206,12 +208,12 @@ func TestCopyIsLikeTheOriginal(t *testing.T) {
 		}
 		defer root.Close()
 		var b bytes.Buffer
-		if err := writeTar(&b, root, false, 0); err != nil {
+		if err := writeTar(&b, root, tarOptions{metadata: true}); err != nil {
 			t.Fatal(err)
 		}
 		return entries(t, b.Bytes())
 	}
-	if got, want := archive(to), archive(from); !slices.Equal(got, want) || len(got) != 4 {
+	if got, want := archive(to), archive(from); !slices.Equal(got, want) || len(got) != 5 {
 		t.Errorf("copy = %q, want %q", got, want)
 	}
 }
@@ -242,7 +244,7 @@ func TestFilesThatTheCommandCouldNotReadAreLeftOut(t *testing.T) {
 		}
 		defer root.Close()
 		var b bytes.Buffer
-		if err := writeTar(&b, root, list, 0); err != nil {
+		if err := writeTar(&b, root, tarOptions{list: list}); err != nil {
 			t.Fatal(err)
 		}
 		for r := tar.NewReader(&b); ; {

@@ -6,17 +6,17 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"syscall"
 
+	"github.com/mwqueue/mw/internal/filetree"
 	"github.com/mwqueue/mw/worker/account"
 )
 
 // copyChunk is the number of bytes copied between checks for cancellation.
 const copyChunk = 8 << 20
 
-// copyTree copies a directory, preserving permissions and modification times. It skips special
+// copyTree copies a directory, preserving permissions, modification times and hard links. It skips special
 // files and files that the directory's owner cannot read. If ctx is done, it returns the cause.
 func copyTree(ctx context.Context, from, to string) error {
 	root, err := os.OpenRoot(from)
@@ -24,52 +24,64 @@ func copyTree(ctx context.Context, from, to string) error {
 		return err
 	}
 	defer root.Close()
-	top, err := root.Stat(".")
-	if err != nil {
+	c := treeCopy{from: root}
+	if c.top, err = root.Stat("."); err != nil {
 		return err
 	}
-	var made []string // created directories; their permissions are set last
-	err = fs.WalkDir(root.FS(), ".", func(name string, e fs.DirEntry, err error) error {
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		if err != nil || !isKept(e.Type()) {
-			return ignoreDenied(err)
-		}
-		copied := filepath.Join(to, name)
+	if err := os.Mkdir(to, 0o700); err != nil {
+		return err
+	}
+	if c.to, err = os.OpenRoot(to); err != nil {
+		return err
+	}
+	defer c.to.Close()
+	made := []string{"."} // created directories and symbolic links; their metadata is set last
+	err = filetree.Walk(root, func(name string, e fs.DirEntry, err error) error {
 		switch {
-		case e.IsDir():
-			made = append(made, name)
-			return os.Mkdir(copied, 0o700)
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case err != nil || name == "." || !isKept(e.Type()):
+			return ignoreDenied(err)
 		case e.Type().IsRegular():
-			return ignoreDenied(copyFile(ctx, root, name, copied, top))
+			return ignoreDenied(c.copyFile(ctx, name))
+		}
+		if made = append(made, name); e.IsDir() {
+			return c.to.Mkdir(name, 0o700)
 		}
 		target, err := root.Readlink(name)
 		if err != nil {
 			return err
 		}
-		return os.Symlink(target, copied)
+		return c.to.Symlink(target, name)
 	})
 	for _, name := range slices.Backward(made) {
 		if info, statErr := root.Lstat(name); statErr == nil {
-			err = errors.Join(err, copyMetadata(filepath.Join(to, name), info))
+			err = errors.Join(err, filetree.Restore(c.to, name, info.Mode(), info.ModTime()))
 		}
 	}
 	return err
 }
 
-// copyFile copies the named file from root to the path in the to parameter. The top parameter
-// describes the root directory.
-func copyFile(ctx context.Context, root *os.Root, name, to string, top fs.FileInfo) error {
-	in, info, err := openRegular(root, name)
+// A treeCopy is the state of one call of [copyTree].
+type treeCopy struct {
+	from, to *os.Root
+	top      fs.FileInfo // describes the source directory
+	links    filetree.HardLinks
+}
+
+func (c *treeCopy) copyFile(ctx context.Context, name string) error {
+	in, info, err := openRegular(c.from, name)
 	if err != nil {
 		return err
 	}
 	defer in.Close()
-	if !account.MayRead(top, info) {
+	if !account.MayRead(c.top, info) {
 		return nil
 	}
-	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if first := c.links.Add(name, info); first != "" && c.to.Link(first, name) == nil {
+		return nil
+	}
+	out, err := c.to.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
@@ -81,12 +93,7 @@ func copyFile(ctx context.Context, root *os.Root, name, to string, top fs.FileIn
 	if errors.Is(err, io.EOF) {
 		err = nil
 	}
-	return errors.Join(err, out.Close(), copyMetadata(to, info))
-}
-
-// copyMetadata sets the permissions and modification time of path to those of the original.
-func copyMetadata(path string, of fs.FileInfo) error {
-	return errors.Join(os.Chmod(path, of.Mode().Perm()), os.Chtimes(path, of.ModTime(), of.ModTime()))
+	return errors.Join(err, out.Close(), filetree.Restore(c.to, name, info.Mode(), info.ModTime()))
 }
 
 // RemoveTree removes a file or a directory tree, including read-only subdirectories. A missing path
@@ -114,7 +121,7 @@ func makeWritable(dir string) {
 		return
 	}
 	defer root.Close()
-	_ = fs.WalkDir(root.FS(), ".", func(path string, e fs.DirEntry, err error) error {
+	_ = filetree.Walk(root, func(path string, e fs.DirEntry, err error) error {
 		if err == nil && e.IsDir() {
 			_ = root.Chmod(path, 0o700) // must happen before WalkDir reads the directory
 		}

@@ -183,6 +183,9 @@ func (s *Store) serveOutput(rw http.ResponseWriter, r *http.Request, a Attempt, 
 	if ended != nil && r.URL.Query().Get("follow") == "1" {
 		whole, err = s.follow(r.Context(), rw, a, stream, rangeStart(r), ended)
 	} else {
+		if ended == nil {
+			rw.Header().Set("ETag", strconv.Quote(a.file(stream)))
+		}
 		kept := &keptFile{file: f}
 		http.ServeContent(rw, r, "", time.Time{}, kept)
 		whole, err = ended == nil && isWhole(rw, f), kept.err

@@ -70,7 +70,7 @@ func readInputs(c *cli.Context, spec *task.Spec) error {
 		return cmdline.Usagef(c, "--fetch: %s is not a directory", c.String("fetch"))
 	}
 	if c.Bool("inherit-files") {
-		spec.Inputs = &task.Inputs{Inherit: true}
+		spec.Inputs = &task.Inputs{Inherit: true, Metadata: true}
 	}
 	return nil
 }
@@ -166,10 +166,10 @@ func (u *uploader) upload(c *cli.Context, spec *task.Spec, e submit.Elements) (e
 	}
 	shared, expanded, err := splitInputs(spec, paths, in, e)
 	if err == nil && len(shared) > 0 {
-		in.Files, err = u.uploadPaths(c, in, shared, u.scanner.Add)
+		in.Files, in.FilesDigest, err = u.uploadPaths(c, in, shared, u.scanner.Add)
 	}
 	if err == nil && len(in.ElementPaths) > 0 {
-		in.ElementFiles, err = u.uploadPaths(c, in, expanded, u.scanner.AddForElement)
+		in.ElementFiles, in.ElementFilesDigest, err = u.uploadPaths(c, in, expanded, u.scanner.AddForElement)
 	}
 	spec.Inputs = in
 	return err
@@ -242,12 +242,11 @@ func forEachElement(a task.Array, e submit.Elements, visit func(position int, va
 	return nil
 }
 
-// uploadPaths uploads one manifest and its files, and returns the manifest's reference.
-func (u *uploader) uploadPaths(c *cli.Context, in *task.Inputs, paths []string, add func(context.Context, string) error) (string, error) {
+// uploadPaths uploads one manifest and its files, and returns the manifest's reference and digest.
+func (u *uploader) uploadPaths(c *cli.Context, in *task.Inputs, paths []string, add func(context.Context, string) error) (ref, digest string, err error) {
 	bar := console.ShowTransfer("hashing")
 	defer bar.Hide()
 	u.scanner.Hashed, u.scanner.Warn = bar.Add, func(text string) { console.Notef("warning: %s", text) }
-	var err error
 	renamed := ""
 	for i := 0; i < len(paths) && err == nil; i++ {
 		if err = add(c.Context, paths[i]); renamed == "" && !filepath.IsLocal(paths[i]) {
@@ -263,9 +262,9 @@ func (u *uploader) uploadPaths(c *cli.Context, in *task.Inputs, paths []string, 
 	}
 	switch bar.Hide(); {
 	case c.Context.Err() != nil:
-		return "", context.Cause(c.Context)
+		return "", "", context.Cause(c.Context)
 	case err != nil:
-		return "", cmdline.Usagef(c, "--input: %v", err)
+		return "", "", cmdline.Usagef(c, "--input: %v", err)
 	case renamed != "":
 		name, _ := inputs.Destination(renamed)
 		advice := ""
@@ -274,7 +273,9 @@ func (u *uploader) uploadPaths(c *cli.Context, in *task.Inputs, paths []string, 
 		}
 		console.Notef("%s is not a relative path below the current directory, so the task receives it as %s%s", renamed, name, advice)
 	}
-	return u.uploadSet(c.Context, in, set)
+	in.Metadata = true
+	ref, err = u.uploadSet(c.Context, in, set)
+	return ref, string(set.Digest), err
 }
 
 func (u *uploader) uploadSet(ctx context.Context, in *task.Inputs, set inputs.Set) (ref string, err error) {

@@ -113,15 +113,20 @@ func showFiles(c *cli.Context, source foreground.FileSource) error {
 		}
 		return err
 	}
-	var files []submit.File
+	var files, dirs []submit.File
 	err := source(false, func(f submit.File, _ io.Reader) error {
-		if !f.Mode.IsDir() {
+		if f.Mode.IsDir() {
+			dirs = append(dirs, f)
+		} else {
 			files = append(files, f)
 		}
 		return nil
 	})
 	if err != nil && !errors.Is(err, submit.ErrFilesIncomplete) {
 		return err
+	}
+	if len(files) == 0 {
+		files = dirs
 	}
 	return cmp.Or(fileListing(files).Print(c), err)
 }

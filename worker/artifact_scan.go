@@ -1,0 +1,81 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"syscall"
+
+	"github.com/mwqueue/mw/internal/blob"
+	"github.com/mwqueue/mw/internal/filetree"
+	"github.com/mwqueue/mw/worker/account"
+)
+
+// scanArtifacts returns the manifest of a scratch directory, and adds its files to u. Like
+// [output.Store.KeepFiles], it skips special files and files that the command could not read.
+func scanArtifacts(ctx context.Context, root *os.Root, u upload) (blob.Manifest, error) {
+	top, err := root.Stat(".")
+	if err != nil {
+		return nil, err
+	}
+	var entries []blob.Entry
+	var links filetree.HardLinks
+	add := func(name string) error {
+		info, err := root.Lstat(name)
+		if err != nil {
+			return err
+		}
+		e := blob.NewEntry(name, info)
+		switch {
+		case info.IsDir():
+		case info.Mode().Type() == fs.ModeSymlink:
+			var target string
+			target, err = root.Readlink(name)
+			e.Link = blob.Name(target)
+		case info.Mode().IsRegular():
+			e.HardLink = blob.Name(links.Add(name, info))
+			e.Blob, err = u.add(ctx, func() (io.ReadCloser, error) { return openArtifact(root, top, name) })
+		default:
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if entries = append(entries, e); len(entries) > blob.MaxEntries {
+			return fmt.Errorf("more than %d files", blob.MaxEntries)
+		}
+		return nil
+	}
+	err = filetree.Walk(root, func(name string, _ fs.DirEntry, err error) error {
+		if name == "." {
+			return err
+		}
+		if err == nil {
+			err = add(name)
+		}
+		if errors.Is(err, fs.ErrPermission) {
+			return nil
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return blob.NewManifest(entries)
+}
+
+// openArtifact opens a file of a scratch directory, which another command may have replaced.
+func openArtifact(root *os.Root, top fs.FileInfo, name string) (io.ReadCloser, error) {
+	f, err := root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return nil, err
+	}
+	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() || !account.MayRead(top, info) {
+		return nil, errors.Join(cmp.Or(err, fs.ErrPermission), f.Close())
+	}
+	return f, nil
+}
