@@ -12,6 +12,7 @@ import (
 	"sync"
 	"unicode/utf8"
 
+	"github.com/mwqueue/mw/internal/download"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -144,21 +145,32 @@ func (p *Page) downloadOutput(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "required parameters: id, attempt, and stream (stdout or stderr)", http.StatusBadRequest)
 		return
 	}
-	out := &trackingWriter{to: newStream(w, "text/plain; charset=utf-8")}
-	w.Header().Set("Content-Disposition", fmt.Sprintf("attachment; filename=%q", fmt.Sprintf("%s-%d.%s.txt", id, number, name)))
-	if err := p.queue.AttemptOutput(r.Context(), id, number, name, out); err != nil && !out.written {
-		w.Header().Del("Content-Disposition")
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+	write := func(w io.Writer) error { return p.queue.AttemptOutput(r.Context(), id, number, name, w) }
+	content, err := download.Measure(write, func(size int64) bool { return size <= maxBufferedOutput })
+	if err == nil {
+		w.Header().Set("Content-Disposition", fmt.Sprintf("attachment; filename=%q", fmt.Sprintf("%s-%d.%s.txt", id, number, name)))
+		err = download.Serve(streamedResponse{w, newStream(w, "text/plain; charset=utf-8")}, r, content)
 	}
+	status := http.StatusServiceUnavailable
+	switch {
+	case err == nil:
+		return
+	case errors.Is(err, download.ErrRange):
+		status = http.StatusRequestedRangeNotSatisfiable
+	case errors.Is(err, download.ErrPrecondition):
+		status = http.StatusPreconditionFailed
+	}
+	w.Header().Del("Content-Disposition")
+	http.Error(w, err.Error(), status)
 }
 
-// A trackingWriter records whether anything has been written.
-type trackingWriter struct {
-	to      io.Writer
-	written bool
+// maxBufferedOutput is the size above which a download reads the output twice instead of keeping it in memory.
+const maxBufferedOutput = 64 << 10
+
+// A streamedResponse writes its body through a stream, which renews the write deadline.
+type streamedResponse struct {
+	http.ResponseWriter
+	body io.Writer
 }
 
-func (s *trackingWriter) Write(b []byte) (int, error) {
-	s.written = true
-	return s.to.Write(b)
-}
+func (s streamedResponse) Write(b []byte) (int, error) { return s.body.Write(b) }

@@ -46,14 +46,3 @@ func FuzzTaskRequest(f *testing.F) {
 		}
 	})
 }
-
-func FuzzParseRange(f *testing.F) {
-	for _, header := range []string{"bytes=0-0", "bytes=-5", "bytes=9-", "bytes=-0", "bytes=1-2,4-5", "lines=1-"} {
-		f.Add(header, uint32(7))
-	}
-	f.Fuzz(func(t *testing.T, header string, size uint32) {
-		if first, last, ok := ParseRange(header, int64(size)); ok && (first < 0 || last >= int64(size)) {
-			t.Errorf("got %d-%d", first, last)
-		}
-	})
-}

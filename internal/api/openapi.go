@@ -122,6 +122,8 @@ func (s *schemas) responses(op Operation) object {
 		switch p.Name {
 		case "Idempotency-Key":
 			responses["200"] = object{"description": "The tasks already existed.", "content": success["content"]}
+		case "If-None-Match":
+			responses["304"] = object{"description": "The content has not changed."}
 		case "Range":
 			responses["206"] = object{"description": "The requested range.", "content": success["content"]}
 		}

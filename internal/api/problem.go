@@ -11,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/internal/auth"
 	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/internal/download"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/signals"
 	"github.com/mwqueue/mw/internal/webhook"
@@ -62,7 +63,6 @@ var (
 	ErrNoFile     = errors.New("no such file")
 	ErrMethod     = errors.New("method not allowed")
 	ErrTooMany    = errors.New("limit reached")
-	ErrRange      = errors.New("range not satisfiable")
 	ErrOverloaded = errors.New("the master is overloaded; try again later") // The request had no effect.
 	ErrNotReady   = errors.New("the master is not ready; try again later")  // The request had no effect.
 	ErrInternal   = errors.New("internal error")
@@ -79,7 +79,9 @@ var sentinels = []struct {
 	{"forbidden", http.StatusForbidden, ErrForbidden},
 	{"no_route", http.StatusNotFound, ErrNoRoute},
 	{"method_not_allowed", http.StatusMethodNotAllowed, ErrMethod},
-	{"bad_range", http.StatusRequestedRangeNotSatisfiable, ErrRange},
+	{"bad_range", http.StatusRequestedRangeNotSatisfiable, download.ErrRange},
+	{"precondition_failed", http.StatusPreconditionFailed, download.ErrPrecondition},
+	{"content_changed", http.StatusBadGateway, download.ErrChanged},
 	{"too_large", http.StatusRequestEntityTooLarge, coordinator.ErrTooLarge},
 	{"full", http.StatusTooManyRequests, submit.ErrFull},
 	{"overloaded", http.StatusServiceUnavailable, ErrOverloaded},

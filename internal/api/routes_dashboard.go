@@ -204,5 +204,6 @@ type ElementMapQuery struct {
 // An ExportQuery selects the elements to export.
 type ExportQuery struct {
 	RefQuery
+	Conditions
 	Select []string `query:"select" doc:"Element numbers, ranges such as 10-20, or states such as failed. Default: all."`
 }

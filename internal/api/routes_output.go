@@ -2,20 +2,22 @@ package api
 
 import (
 	"io/fs"
+	"syscall"
 	"time"
 
 	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/filetree"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
 // These routes read what a task has produced. The master fetches the data from the worker.
 var (
-	GetResult = Download[TaskPath]{
+	GetResult = Download[ValueRequest]{
 		Name: "getResult", Method: "GET", Path: "/v1/tasks/{id}/result", Role: auth.User, Own: true, Media: MediaBytes,
 		Summary: "Get a handler's return value, or the data that a command wrote to $MW_RESULT",
 	}
-	GetPayload = Download[TaskPath]{
+	GetPayload = Download[ValueRequest]{
 		Name: "getPayload", Method: "GET", Path: "/v1/tasks/{id}/payload", Role: auth.User, Own: true, Media: MediaBytes,
 		Summary: "Get a handler's argument, even if it is in the blob store",
 	}
@@ -35,11 +37,31 @@ var (
 		Name: "getFile", Method: "GET", Path: "/v1/tasks/{id}/files/{path...}", Role: auth.User, Own: true, Media: MediaBytes,
 		Summary: "Download one file",
 	}
-	GetArchive = Download[AttemptQuery]{
+	GetArchive = Download[ArchiveRequest]{
 		Name: "getArchive", Method: "GET", Path: "/v1/tasks/{id}/archive", Role: auth.User, Own: true, Media: MediaTar,
 		Summary: "Download all files as a tar archive",
 	}
 )
+
+// Conditions are the headers with which a client resumes or revalidates a download.
+type Conditions struct {
+	Range       string `header:"Range" doc:"One range of bytes, such as bytes=100- or bytes=-500."`
+	IfRange     string `header:"If-Range" doc:"An ETag. If the content has another ETag, the response ignores Range."`
+	IfMatch     string `header:"If-Match" doc:"ETags. If the content has none of them, the status is 412."`
+	IfNoneMatch string `header:"If-None-Match" doc:"ETags. If the content has one of them, the status is 304."`
+}
+
+// A ValueRequest selects bytes of a task's result or payload.
+type ValueRequest struct {
+	TaskPath
+	Conditions
+}
+
+// An ArchiveRequest selects bytes of the archive of an attempt's files.
+type ArchiveRequest struct {
+	AttemptQuery
+	Conditions
+}
 
 // An AttemptQuery names one attempt of a task.
 type AttemptQuery struct {
@@ -57,8 +79,8 @@ type OutputQuery struct {
 // An OutputRequest selects bytes of a task's output.
 type OutputRequest struct {
 	OutputQuery
-	Element *int   `query:"element" doc:"The number of an array's element."`
-	Range   string `header:"Range" doc:"One range of bytes, such as bytes=100- or bytes=-500."`
+	Element *int `query:"element" doc:"The number of an array's element."`
+	Conditions
 }
 
 // A LogQuery selects the frames of a task's output.
@@ -88,8 +110,8 @@ type LogEnd struct {
 // A FileQuery names one file of an attempt.
 type FileQuery struct {
 	AttemptQuery
-	Path  string `path:"path" doc:"The file's path in the scratch directory. It may contain slashes."`
-	Range string `header:"Range" doc:"One range of bytes, such as bytes=100-."`
+	Path string `path:"path" doc:"The file's path in the scratch directory. It may contain slashes."`
+	Conditions
 }
 
 // A File is an entry of a task's scratch directory.
@@ -100,6 +122,7 @@ type File struct {
 	Mode     uint32    `json:"mode" doc:"The permission bits."`
 	Modified time.Time `json:"modified"`
 	Link     task.Tail `json:"link,omitempty" doc:"The target of a symbolic link."`
+	HardLink task.Tail `json:"hard_link,omitempty" doc:"Another path of the same file."`
 }
 
 // NewFile converts a file to its JSON form.
@@ -111,7 +134,7 @@ func NewFile(f submit.File) File {
 	case fs.ModeSymlink:
 		kind = "link"
 	}
-	return File{task.Tail(f.Path), kind, f.Size, uint32(f.Mode.Perm()), f.Modified, task.Tail(f.Link)}
+	return File{task.Tail(f.Path), kind, f.Size, filetree.UnixPermissions(f.Mode), f.Modified, task.Tail(f.Link), task.Tail(f.HardLink)}
 }
 
 // File is the inverse of [NewFile].
@@ -120,8 +143,11 @@ func (f File) File() submit.File {
 	switch f.Type {
 	case "directory":
 		mode |= fs.ModeDir
+		if f.Mode&syscall.S_ISVTX != 0 {
+			mode |= fs.ModeSticky
+		}
 	case "link":
 		mode |= fs.ModeSymlink
 	}
-	return submit.File{Path: string(f.Path), Size: f.Size, Mode: mode, Modified: f.Modified, Link: string(f.Link)}
+	return submit.File{Path: string(f.Path), Size: f.Size, Mode: mode, Modified: f.Modified, Link: string(f.Link), HardLink: string(f.HardLink)}
 }

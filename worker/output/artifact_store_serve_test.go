@@ -201,7 +201,7 @@ func TestCopyIsLikeTheOriginal(t *testing.T) {
 	if err := copyTree(over, from, filepath.Join(t.TempDir(), "late")); !errors.Is(err, context.Canceled) {
 		t.Errorf("copyTree with a cancelled context = %v, want context.Canceled", err)
 	}
-	archive := func(dir string) []string {
+	archive := func(dir string) []byte {
 		root, err := os.OpenRoot(dir)
 		if err != nil {
 			t.Fatal(err)
@@ -211,10 +211,10 @@ func TestCopyIsLikeTheOriginal(t *testing.T) {
 		if err := writeTar(&b, root, tarOptions{metadata: true}); err != nil {
 			t.Fatal(err)
 		}
-		return entries(t, b.Bytes())
+		return b.Bytes()
 	}
-	if got, want := archive(to), archive(from); !slices.Equal(got, want) || len(got) != 5 {
-		t.Errorf("copy = %q, want %q", got, want)
+	if got, want := archive(to), archive(from); !bytes.Equal(got, want) || len(entries(t, got)) != 5 {
+		t.Errorf("copy = %q, want %q with the same times and hard links", entries(t, got), entries(t, want))
 	}
 }
 

@@ -103,7 +103,8 @@ func (b *uploadBody) Read(p []byte) (int, error) {
 
 // ReadFiles implements [ops.Blobs].
 func (c *Client) ReadFiles(ctx context.Context, r submit.Result, read func(submit.File, io.Reader) error) error {
-	return download(ctx, c, api.GetArchive, attemptQuery(r), func(body io.Reader) error { return output.ReadFiles(body, read) })
+	in := api.ArchiveRequest{AttemptQuery: attemptQuery(r)}
+	return download(ctx, c, api.GetArchive, in, func(body io.Reader) error { return output.ReadFiles(body, read) })
 }
 
 // ElementFiles implements [ops.Blobs]. After an outage, a new stream continues with the next file,

@@ -15,7 +15,7 @@ import (
 
 // ResultValue implements [ops.Waiter].
 func (c *Client) ResultValue(ctx context.Context, id task.ID) (value []byte, err error) {
-	err = download(ctx, c, api.GetResult, api.TaskPath{ID: id}, func(body io.Reader) (err error) {
+	err = download(ctx, c, api.GetResult, api.ValueRequest{TaskPath: api.TaskPath{ID: id}}, func(body io.Reader) (err error) {
 		value, err = io.ReadAll(body)
 		return err
 	})
@@ -137,8 +137,6 @@ func (c *Client) Files(ctx context.Context, r submit.Result, list func(submit.Fi
 // SaveFiles implements [ops.Waiter].
 func (c *Client) SaveFiles(ctx context.Context, r submit.Result, dir string, overwrite bool, saved func(submit.File, error)) error {
 	list := func(each func(submit.File) error) error { return c.Files(ctx, r, each) }
-	read := func(each func(submit.File, io.Reader) error) error {
-		return download(ctx, c, api.GetArchive, attemptQuery(r), func(body io.Reader) error { return output.ReadFiles(body, each) })
-	}
+	read := func(each func(submit.File, io.Reader) error) error { return c.ReadFiles(ctx, r, each) }
 	return output.SaveFiles(dir, overwrite, list, read, saved)
 }

@@ -43,7 +43,7 @@ func startLaggingEnsemble(t *testing.T) (urls []string) {
 		}
 		s := must(zkserver.Open(cfg))
 		background(t, s.Run)
-		queues = append(queues, testQueue{s.Addr().String()})
+		queues = append(queues, testQueue{addr: s.Addr().String()})
 	}
 	for _, q := range queues {
 		f := &fixture{t: t, queue: q}

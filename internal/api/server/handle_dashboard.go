@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/csv"
 	"errors"
+	"io"
 	"slices"
 	"time"
 
@@ -66,15 +67,19 @@ func (s *Server) routeDashboard() {
 
 // exportElements writes the same table as "mw results -o csv --usage". It fails if a result is
 // missing, because an empty cell would look like an empty result.
-func (c *call) exportElements(ctx context.Context, in api.ExportQuery, w *liveWriter) error {
+func (c *call) exportElements(ctx context.Context, in api.ExportQuery) error {
 	s, err := c.selectElements(ctx, in.RefQuery, api.ElementFilter{Select: in.Select})
 	if err != nil {
 		return err
 	}
 	c.asAttachment("array-" + in.ID.Short() + ".csv")
+	return c.sendMeasured(func(w io.Writer) error { return c.writeElementsCSV(ctx, s, w) })
+}
+
+func (c *call) writeElementsCSV(ctx context.Context, s ops.Selection, w io.Writer) error {
 	out := csv.NewWriter(w)
 	var columns []string
-	err = c.queue.ElementResults(ctx, s, func(r ops.ElementResult) error {
+	err := c.queue.ElementResults(ctx, s, func(r ops.ElementResult) error {
 		names, cells, err := r.Cells(true)
 		switch {
 		case err != nil:
@@ -85,7 +90,7 @@ func (c *call) exportElements(ctx context.Context, in api.ExportQuery, w *liveWr
 			columns = names
 			_ = out.Write(ops.EscapeFormulas(slices.Clone(names))) // The next write reports the same error.
 		case !slices.Equal(names, columns):
-			return invalidf("%s has other columns than earlier elements; use POST /v1/tasks/%s/elements/results", r.ID, in.ID.Short())
+			return invalidf("%s has other columns than earlier elements; use POST /v1/tasks/%s/elements/results", r.ID, s.ID.Short())
 		}
 		return out.Write(ops.EscapeFormulas(cells))
 	})

@@ -11,7 +11,11 @@ import (
 	"github.com/mwqueue/mw/submit"
 )
 
-func (s *Server) routeEvents() { handleDownload(s, api.ListEvents, (*call).listEvents) }
+func (s *Server) routeEvents() {
+	handleDownload(s, api.ListEvents, func(c *call, ctx context.Context, in api.EventQuery) error {
+		return c.sendLive(":\n\n", func(w *liveWriter) error { return c.listEvents(ctx, in, w) })
+	})
+}
 
 // listEvents writes server-sent events; see the HTML Standard, section 9.2. Queue events have no
 // event name, so that an EventSource passes all of them to its onmessage handler.
@@ -20,7 +24,6 @@ func (c *call) listEvents(ctx context.Context, in api.EventQuery, w *liveWriter)
 	if err != nil {
 		return err
 	}
-	w.setKeepAlive(":\n\n")
 	// Send an ID immediately, so that a client misses nothing if it reconnects before the first event.
 	if _, err := fmt.Fprintf(w, "retry: 1000\nid: %s\n\n", since); err != nil {
 		return err

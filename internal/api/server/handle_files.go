@@ -2,16 +2,19 @@ package server
 
 import (
 	"archive/tar"
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
-	"io/fs"
 	"mime"
 	"path"
-	"strconv"
 
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/download"
+	"github.com/mwqueue/mw/internal/filetree"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 )
@@ -52,7 +55,7 @@ func (c *call) asAttachment(name string) {
 	c.w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
 }
 
-func (c *call) getFile(ctx context.Context, in api.FileQuery, w *liveWriter) error {
+func (c *call) getFile(ctx context.Context, in api.FileQuery) error {
 	r, err := c.finishedAttempt(ctx, in.AttemptQuery)
 	if err != nil {
 		return err
@@ -63,15 +66,12 @@ func (c *call) getFile(ctx context.Context, in api.FileQuery, w *liveWriter) err
 			return nil
 		}
 		c.asAttachment(path.Base(f.Path))
-		c.w.Header().Set("Content-Length", strconv.FormatInt(f.Size, 10))
-		err := c.writeRange(w, in.Range, f.Size, func(w io.Writer) error {
+		tag := attemptTag(r, "file", f.Path, f.Size, f.Modified.UnixNano())
+		err := c.sendContent(download.Content{Size: f.Size, ETag: tag, Write: func(w io.Writer) error {
 			_, err := io.Copy(w, data)
 			return err
-		})
-		if err != nil {
-			return err
-		}
-		return errSent
+		}})
+		return cmp.Or(err, errSent)
 	})
 	switch {
 	case errors.Is(err, errSent):
@@ -82,31 +82,56 @@ func (c *call) getFile(ctx context.Context, in api.FileQuery, w *liveWriter) err
 	return err
 }
 
-func (c *call) getArchive(ctx context.Context, in api.AttemptQuery, w *liveWriter) error {
-	r, err := c.finishedAttempt(ctx, in)
+// getArchive computes the archive's size from the list of files, before it reads their contents.
+func (c *call) getArchive(ctx context.Context, in api.ArchiveRequest) error {
+	r, err := c.finishedAttempt(ctx, in.AttemptQuery)
 	if err != nil {
 		return err
 	}
-	c.asAttachment(string(in.ID) + ".tar")
-	archive := tar.NewWriter(w)
-	err = c.queue.Handle(in.ID).ReadFiles(ctx, r, func(f submit.File, data io.Reader) error {
-		h := &tar.Header{Name: f.Path, Mode: int64(f.Mode.Perm()), ModTime: f.Modified, Format: tar.FormatPAX}
-		switch f.Mode.Type() {
-		case fs.ModeDir:
-			h.Typeflag, h.Name = tar.TypeDir, f.Path+"/"
-		case fs.ModeSymlink:
-			h.Typeflag, h.Linkname = tar.TypeSymlink, f.Link
-		default:
-			h.Typeflag, h.Size = tar.TypeReg, f.Size
-		}
-		err := archive.WriteHeader(h)
-		if err == nil {
-			_, err = io.Copy(archive, data)
-		}
+	const block = 512
+	size := int64(2 * block) // the end marker
+	var sums []uint32
+	err = c.queue.Files(ctx, r, func(f submit.File) error {
+		header, err := encodeTarHeader(f)
+		size += int64(len(header)) + (f.Size+block-1)/block*block
+		sums = append(sums, crc32.ChecksumIEEE(header))
 		return err
 	})
 	if err != nil {
 		return err
 	}
+	c.asAttachment(string(in.ID) + ".tar")
+	return c.sendContent(download.Content{Size: size, ETag: attemptTag(r, "archive", sums), Write: func(w io.Writer) error {
+		return c.writeArchive(ctx, r, sums, w)
+	}})
+}
+
+// writeArchive writes an attempt's files, whose headers must have the given checksums.
+func (c *call) writeArchive(ctx context.Context, r submit.Result, sums []uint32, w io.Writer) error {
+	archive := tar.NewWriter(w)
+	err := c.queue.ReadFiles(ctx, r, func(f submit.File, data io.Reader) error {
+		header, err := encodeTarHeader(f)
+		if err != nil || len(sums) == 0 || sums[0] != crc32.ChecksumIEEE(header) {
+			return cmp.Or(err, download.ErrChanged)
+		}
+		sums = sums[1:]
+		if err = archive.WriteHeader(tarHeader(f)); err == nil {
+			_, err = io.Copy(archive, data)
+		}
+		return err
+	})
+	if err != nil || len(sums) > 0 {
+		return cmp.Or(err, download.ErrChanged)
+	}
 	return archive.Close()
+}
+
+func tarHeader(f submit.File) *tar.Header {
+	return filetree.TarHeader(f.Path, f.Mode, f.Size, f.Modified, cmp.Or(f.Link, f.HardLink))
+}
+
+func encodeTarHeader(f submit.File) ([]byte, error) {
+	var b bytes.Buffer
+	err := tar.NewWriter(&b).WriteHeader(tarHeader(f))
+	return b.Bytes(), err
 }

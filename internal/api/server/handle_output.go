@@ -6,18 +6,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"slices"
 	"strconv"
 
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/download"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
 func (s *Server) routeOutput() {
-	handleDownload(s, api.GetResult, func(c *call, ctx context.Context, in api.TaskPath, w *liveWriter) error {
+	handleDownload(s, api.GetResult, func(c *call, ctx context.Context, in api.ValueRequest) error {
 		if r, err := c.queue.Result(ctx, ops.Ref{ID: in.ID}); err == nil { // ResultValue reports any error.
 			if err := c.reserveResponseTotal(int64(r.Last.ResultBytes)); err != nil {
 				return err
@@ -30,7 +30,7 @@ func (s *Server) routeOutput() {
 			}
 		}
 		if err == nil {
-			_, err = w.Write(value)
+			err = c.sendContent(download.Bytes(value))
 		}
 		return err
 	})
@@ -60,12 +60,8 @@ func (c *call) copyOutput(ctx context.Context, in api.OutputQuery, w io.Writer) 
 	return true, c.queue.AttemptOutput(ctx, in.ID, in.Attempt, stream, w)
 }
 
-func (c *call) getOutput(ctx context.Context, in api.OutputRequest, w *liveWriter) error {
+func (c *call) getOutput(ctx context.Context, in api.OutputRequest) error {
 	if err := checkStream(in.Stream); err != nil {
-		return err
-	}
-	write := func(w io.Writer) error {
-		_, err := c.copyOutput(ctx, in.OutputQuery, w)
 		return err
 	}
 	switch tasks, err := c.queue.Specs(ctx, []task.ID{in.ID}); {
@@ -77,25 +73,31 @@ func (c *call) getOutput(ctx context.Context, in api.OutputRequest, w *liveWrite
 		return invalidf("%s is a job array; select one element with ?element=NUMBER", in.ID)
 	case in.Follow && (in.Range != "" || in.Attempt != 0 || in.Element != nil):
 		return invalidf("follow cannot be combined with a range, an attempt or an element")
-	case in.Follow:
-		return c.followOutput(ctx, in.OutputQuery, w)
 	case in.Element != nil:
-		write = func(w io.Writer) error { return c.copyElementOutput(ctx, in, w) }
+		return c.sendMeasured(func(w io.Writer) error { return c.copyElementOutput(ctx, in, w) })
 	}
-	if in.Range == "" {
-		return write(w)
+	r, err := c.queue.Result(ctx, in.Ref())
+	finished, stream, size := err == nil, cmp.Or(in.Stream, submit.Stdout), r.Last.StdoutBytes
+	if stream == submit.Stderr {
+		size = r.Last.StderrBytes
 	}
-	size, err := c.outputSize(ctx, in, write)
-	if err != nil {
+	switch {
+	case !finished && !errors.Is(err, submit.ErrNotEnded):
 		return err
+	case in.Follow && (!finished || r.Attempts > 1):
+		return c.sendLive("", func(w *liveWriter) error { return c.followOutput(ctx, in.OutputQuery, w) })
+	case finished && size > 0 && (in.Attempt == 0 || in.Attempt == r.Attempts):
+		return c.sendContent(download.Content{Size: size, ETag: attemptTag(r, stream, size), Write: func(w io.Writer) error {
+			return c.queue.Output(ctx, in.Ref(), r, stream, w)
+		}})
 	}
-	return c.writeRange(w, in.Range, size, write)
+	return c.sendMeasured(func(w io.Writer) error {
+		_, err := c.copyOutput(ctx, in.OutputQuery, w)
+		return err
+	})
 }
 
 func (c *call) followOutput(ctx context.Context, in api.OutputQuery, w *liveWriter) error {
-	if _, err := c.queue.Result(ctx, in.Ref()); err != nil && !errors.Is(err, submit.ErrNotEnded) {
-		return err
-	}
 	w.begin()
 	f := submit.Follower{Stdout: w, Stderr: io.Discard}
 	if in.Stream == submit.Stderr {
@@ -103,25 +105,6 @@ func (c *call) followOutput(ctx context.Context, in api.OutputQuery, w *liveWrit
 	}
 	_, err := c.queue.Follow(ctx, in.Ref(), f)
 	return err
-}
-
-// outputSize returns the current size of an output. Unless the record of a finished task has the
-// size, it reads the output.
-func (c *call) outputSize(ctx context.Context, in api.OutputRequest, write func(io.Writer) error) (int64, error) {
-	r, err := c.queue.Result(ctx, in.Ref())
-	size := r.Last.StdoutBytes
-	if in.Stream == submit.Stderr {
-		size = r.Last.StderrBytes
-	}
-	if err == nil && size > 0 && in.Element == nil && (in.Attempt == 0 || in.Attempt == r.Attempts) {
-		return size, nil
-	}
-	size = 0
-	err = write(writerFunc(func(data []byte) error {
-		size += int64(len(data))
-		return nil
-	}))
-	return size, err
 }
 
 func (c *call) copyElementOutput(ctx context.Context, in api.OutputRequest, w io.Writer) error {
@@ -161,40 +144,6 @@ func (f writerFunc) Write(data []byte) (int, error) {
 		}
 	}
 	return len(data), nil
-}
-
-// writeRange sends the part of a content that a Range header selects. The write function must
-// produce the whole content.
-func (c *call) writeRange(w *liveWriter, header string, size int64, write func(io.Writer) error) error {
-	first, last, ok := api.ParseRange(header, size)
-	switch {
-	case !ok: // RFC 9110 lets a server ignore a Range header.
-		return write(w)
-	case first > last:
-		c.w.Header().Set("Content-Range", fmt.Sprintf("bytes */%d", size))
-		return fmt.Errorf("%w: the content has %d bytes", api.ErrRange, size)
-	}
-	c.w.Header().Set("Content-Range", fmt.Sprintf("bytes %d-%d/%d", first, last, size))
-	c.w.Header().Set("Content-Length", strconv.FormatInt(last-first+1, 10))
-	w.setStatus(http.StatusPartialContent)
-	errComplete, at := errors.New("the range is complete"), int64(0)
-	err := write(writerFunc(func(data []byte) error {
-		n := int64(len(data))
-		part := data[min(max(first-at, 0), n):min(max(last+1-at, 0), n)]
-		if at += n; len(part) > 0 {
-			if _, err := w.Write(part); err != nil {
-				return err
-			}
-		}
-		if at > last && last+1 < size {
-			return errComplete
-		}
-		return nil
-	}))
-	if errors.Is(err, errComplete) {
-		return nil
-	}
-	return err
 }
 
 // maxFrameData limits the output in one frame.

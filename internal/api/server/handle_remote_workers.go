@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/download"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/remote"
 )
@@ -49,7 +50,7 @@ func (s *Server) routeRemoteWorkers() {
 		}
 		return acknowledge(w.Leave(ctx))
 	})
-	handleDownload(s, api.GetPayload, func(c *call, ctx context.Context, in api.TaskPath, w *liveWriter) error {
+	handleDownload(s, api.GetPayload, func(c *call, ctx context.Context, in api.ValueRequest) error {
 		t, err := c.queue.Describe(ctx, in.ID, ops.Lookups{})
 		if err != nil {
 			return err
@@ -59,7 +60,7 @@ func (s *Server) routeRemoteWorkers() {
 		}
 		payload, err := workers.Payload(ctx, c.asWorker(), t.Spec)
 		if err == nil {
-			_, err = w.Write(payload)
+			err = c.sendContent(download.Bytes(payload))
 		}
 		return err
 	})

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"net/http"
 	"sync"
 	"time"
@@ -20,7 +19,6 @@ type liveWriter struct {
 
 	// mu protects the fields below. It is held during writes, which must not interleave.
 	mu        sync.Mutex
-	status    int
 	keepAlive string      // written after api.KeepAliveInterval of silence, unless it is empty
 	timer     *time.Timer // flushes or writes the keep-alive text
 	began     bool        // the header has been written
@@ -36,19 +34,6 @@ func newLiveWriter(w http.ResponseWriter, media, keepAlive string) *liveWriter {
 	return l
 }
 
-// setStatus replaces the default status 200. It must be called before the first write.
-func (l *liveWriter) setStatus(status int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.status = status
-}
-
-func (l *liveWriter) setKeepAlive(text string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.keepAlive = text
-}
-
 func (l *liveWriter) Write(data []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -60,7 +45,7 @@ func (l *liveWriter) writeLocked(data []byte) (int, error) {
 		l.began = true
 		l.w.Header().Set("Content-Type", l.media)
 		l.w.Header().Set("X-Accel-Buffering", "no") // Otherwise nginx buffers the response.
-		l.w.WriteHeader(cmp.Or(l.status, http.StatusOK))
+		l.w.WriteHeader(http.StatusOK)
 	}
 	if !l.unflushed && !l.closed {
 		l.unflushed = true

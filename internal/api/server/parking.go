@@ -204,6 +204,7 @@ func (w *parkedWriter) WriteHeader(status int) {
 	h.Set("Connection", "close")
 	h.Set("Date", time.Now().UTC().Format(http.TimeFormat))
 	if w.chunked {
+		h.Del("Content-Length")
 		h.Set("Transfer-Encoding", "chunked")
 	}
 	text := bytes.NewBufferString(fmt.Sprintf("HTTP/1.1 %d %s\r\n", status, http.StatusText(status)))

@@ -13,7 +13,10 @@ import (
 
 // A testQueue is a server, a master and a worker in the test's process. Package local does the same,
 // but imports this package through the web UI.
-type testQueue struct{ addr string }
+type testQueue struct {
+	addr      string
+	workerDir string
+}
 
 func (q testQueue) Coordinator() coordinator.Config {
 	return coordinator.Config{Servers: []string{q.addr}, SessionTimeout: time.Minute}
@@ -23,7 +26,7 @@ func (q testQueue) Coordinator() coordinator.Config {
 func startQueue(t testing.TB, store string, cfg worker.Config) testQueue {
 	cfg.Name, cfg.Dir = "w1", t.TempDir()
 	s := must(zkserver.Open(zkserver.Config{Listen: "127.0.0.1:0", Dir: t.TempDir(), Words: []string{"srvr", "mntr"}}))
-	q := testQueue{s.Addr().String()}
+	q := testQueue{s.Addr().String(), cfg.Dir}
 	cfg.Coordinator, cfg.HookEnv = q.Coordinator(), []string{"MW_SERVERS=" + q.addr, "MW_ACCESS=none"}
 	m, w := must(master.New(master.Config{Coordinator: q.Coordinator(), DefaultStore: store})), must(worker.New(cfg))
 	background(t, s.Run)

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"reflect"
 	"runtime/debug"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -97,23 +98,6 @@ func handleStream[In, Item, End any](s *Server, route api.Stream[In, Item, End],
 		}
 		_ = out.writeJSON(last) // The client detects a missing last frame.
 		return nil
-	})
-}
-
-// handleDownload registers a route that responds with bytes. After an error in the middle of the
-// response, it aborts the connection, so that the client cannot mistake a part for the whole.
-func handleDownload[In any](s *Server, route api.Download[In], serve func(*call, context.Context, In, *liveWriter) error) {
-	register(s, api.Operation{Route: api.Route(route)}, func(ctx context.Context, c *call, in In) error {
-		out := newLiveWriter(c.w, route.Media, "")
-		defer out.close()
-		err := serve(c, ctx, in, out)
-		if began := out.close(); err != nil && began {
-			panic(http.ErrAbortHandler)
-		}
-		if err == nil {
-			out.begin()
-		}
-		return err
 	})
 }
 
@@ -280,8 +264,7 @@ func (s *Server) serveOpenAPI() http.HandlerFunc {
 	document := sync.OnceValues(func() ([]byte, error) { return api.OpenAPI(s.operations, s.cfg.Version) })
 	return func(w http.ResponseWriter, _ *http.Request) {
 		text, _ := document() // The document is usable despite an error, and a test checks for errors.
-		w.Header().Set("Content-Type", api.MediaJSON)
-		_, _ = w.Write(text)
+		writeLine(w, http.StatusOK, api.MediaJSON, text)
 	}
 }
 
@@ -310,7 +293,6 @@ func writeProblem(w http.ResponseWriter, p *api.Problem) {
 	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
 		w.Header().Set("Retry-After", "1")
 	}
-	w.Header().Del("Content-Length")
 	w.Header().Del("Content-Disposition")
 	line, _ := encodeLine(p) // A Problem always encodes.
 	writeLine(w, p.Status, api.MediaProblem, line)
@@ -319,6 +301,7 @@ func writeProblem(w http.ResponseWriter, p *api.Problem) {
 // writeLine sends a complete response.
 func writeLine(w http.ResponseWriter, status int, media string, line []byte) {
 	w.Header().Set("Content-Type", media)
+	w.Header().Set("Content-Length", strconv.Itoa(len(line)))
 	w.WriteHeader(status)
 	_, _ = w.Write(line) // It fails only if the client is gone.
 }

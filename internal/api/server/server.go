@@ -167,6 +167,7 @@ func (s *Server) Run(ctx context.Context) error {
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    64 << 10,
 		BaseContext:       func(net.Listener) context.Context { return requests },
+		ConnContext:       withConnection,
 		ErrorLog:          stdlog.New(debugWriter{s.cfg.Log}, "", 0),
 		ConnState: func(conn net.Conn, state http.ConnState) {
 			recheck.Do(func() { // An unused API needs no timers.

@@ -1,14 +1,14 @@
-package api
+package download
 
 import (
 	"strconv"
 	"strings"
 )
 
-// ParseRange parses a Range header with one range of bytes, for a content of the given size; see
+// parseRange parses a Range header with one range of bytes, for a content of the given size; see
 // RFC 9110, section 14.1.2. It returns false for any other header. If the range is not satisfiable,
 // first is greater than last.
-func ParseRange(header string, size int64) (first, last int64, ok bool) {
+func parseRange(header string, size int64) (first, last int64, ok bool) {
 	text, isBytes := strings.CutPrefix(header, "bytes=")
 	from, to, hasDash := strings.Cut(strings.TrimSpace(text), "-")
 	a, errFrom := strconv.ParseUint(from, 10, 63)
