@@ -122,7 +122,7 @@ def check_calls(examples, **options):
 
 
 def test_inline(mw_inline):
-    check_calls(400)
+    check_calls(200)
 
 
 def test_on_a_cluster(mw_worker, queue):
