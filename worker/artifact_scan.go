@@ -8,10 +8,12 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"strings"
 	"syscall"
 
 	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/filetree"
+	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
 )
 
@@ -66,6 +68,38 @@ func scanArtifacts(ctx context.Context, root *os.Root, u upload) (blob.Manifest,
 		return nil, err
 	}
 	return blob.NewManifest(entries)
+}
+
+// warnAboutUnreadableFiles records a warning if permissions exclude a part of a scratch directory from the
+// attempt's files.
+func warnAboutUnreadableFiles(dir string, r *task.Attempt) {
+	top, err := os.Lstat(dir)
+	if err != nil || !top.IsDir() {
+		return
+	}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return
+	}
+	defer root.Close()
+	visited := 0
+	_ = filetree.Walk(root, func(name string, e fs.DirEntry, err error) error {
+		if err == nil && e.Type().IsRegular() {
+			var f io.Closer
+			if f, err = openArtifact(root, top, name); err == nil {
+				_ = f.Close()
+			}
+		}
+		denied := errors.Is(err, fs.ErrPermission)
+		if denied {
+			text := fmt.Sprintf("files without read permission are omitted, starting with %.200q", name)
+			r.Warning = strings.TrimPrefix(r.Warning+"; "+text, "; ")
+		}
+		if visited++; denied || visited > blob.MaxEntries {
+			return fs.SkipAll
+		}
+		return nil
+	})
 }
 
 // openArtifact opens a file of a scratch directory, which another command may have replaced.

@@ -148,8 +148,11 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 	if inputs != nil {
 		inputs.removeUnchanged()
 	}
-	if scratch != nil && !scratch.isPristine() && !w.storeFiles(live, a, dir, &r) {
-		w.keepFiles(live, a, dir, &r)
+	if scratch != nil && !scratch.isPristine() {
+		warnAboutUnreadableFiles(dir, &r)
+		if !w.storeFiles(live, a, dir, &r) {
+			w.keepFiles(live, a, dir, &r)
+		}
 	}
 	if r.Error != "" { // output or files may have been lost, so the next attempt needs a fresh check
 		_ = w.dir.disk.check(0)
