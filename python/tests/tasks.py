@@ -128,8 +128,10 @@ def announce(directory: Path, process: int | None = None) -> None:
 def block(directory: Path, how: str = "poll") -> int:
     """Create the file "pid", and run until the file "go" exists or the task is stopped."""
     try:
-        if how == "subprocess":
-            program = subprocess.Popen([sys.executable, "-c", "import signal; signal.pause()"])
+        if how in ("subprocess", "session"):
+            program = subprocess.Popen(
+                [sys.executable, "-c", "import signal; signal.pause()"], start_new_session=how == "session"
+            )
             announce(directory, program.pid)
             program.wait()
         if how == "native":

@@ -92,7 +92,7 @@ def test_drain_timeout_requeues_the_task(mw_worker, queue, tmp_path):
 
 def test_children_die_with_the_supervisor(mw_worker, queue, tmp_path):
     worker = mw_worker("tasks", "-q", queue, "-c1")
-    tasks.block.options(queue=queue).submit(tmp_path, "subprocess")
+    tasks.block.options(queue=queue).submit(tmp_path, "session" if sys.platform == "linux" else "subprocess")
     pid = started(tmp_path)
     worker.process.kill()
     eventually(lambda: is_dead(pid))

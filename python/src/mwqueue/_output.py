@@ -78,7 +78,7 @@ class Output:
     def close(self) -> dict[str, str]:
         """Like `texts`, but also stop collecting updates. Background work of the job may continue to print."""
         self._is_open = False
-        return self.texts()
+        return self.texts() if self._streams else {}
 
     def tails(self, max_bytes: int) -> Document:
         """Return the ends of the streams for a heartbeat."""

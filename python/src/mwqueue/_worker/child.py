@@ -33,6 +33,7 @@ from .._parent import Parent
 from .failure_log import log_exception, log_failure
 from .settings import LOG_FORMAT, Settings
 from .sigterm import SigtermMonitor
+from .watchdog import kill_tree
 
 STOP_SIGNAL = signal.SIGUSR1
 _OUTPUT_INTERVAL = 1.0
@@ -190,7 +191,7 @@ def _raise_in_thread(thread_id: int, kind: type[BaseException] | None) -> None:
 
 def _exit_with_supervisor(lifeline: int) -> None:
     os.read(lifeline, 1)
-    os.killpg(0, signal.SIGKILL)
+    kill_tree(os.getpid())
 
 
 def _load(settings: Settings) -> None:

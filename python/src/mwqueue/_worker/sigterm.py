@@ -6,7 +6,6 @@ not, and a function that does not check their exit status returns as if it had s
 
 from __future__ import annotations
 
-import contextlib
 import os
 import resource
 import select
@@ -25,7 +24,6 @@ class SigtermMonitor:
         self._on_signal = on_signal
         self._lock = threading.Lock()
         self._reader, self._writer = os.pipe()
-        os.set_blocking(self._reader, False)
         os.set_blocking(self._writer, False)
         self._usage = deque([_subprocess_usage()], maxlen=2)  # the last samples, oldest first
         self._is_unhandled = False
@@ -47,7 +45,7 @@ class SigtermMonitor:
     def check(self) -> None:
         """Process the signals that have arrived. Call this method before each report."""
         with self._lock:
-            with contextlib.suppress(BlockingIOError):
+            if select.select([self._reader], [], [], 0)[0]:
                 for number in os.read(self._reader, 1 << 16):
                     if number == _HANDLED[0] and self._is_unhandled:
                         self._is_unhandled = False

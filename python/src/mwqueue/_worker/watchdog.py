@@ -15,6 +15,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterable
+from pathlib import Path
 
 from .._config import Login
 from .._errors import Error
@@ -61,6 +62,20 @@ class Watchdog:
                 self._process.communicate(timeout=_REQUEST_TIMEOUT)
 
 
+def kill_tree(leader: int) -> None:
+    """Kill a child's process group. On Linux, also kill the groups that its descendants have created."""
+    groups, pending = {leader}, [leader]
+    while pending:
+        with contextlib.suppress(OSError):  # The process has exited.
+            groups.add(os.getpgid(pid := pending.pop()))
+            for children in Path(f"/proc/{pid}/task").glob("*/children"):
+                pending += map(int, children.read_text().split())
+    # The job must not see its subprocess die and continue, but a caller can only kill itself last.
+    for group in sorted(groups, key=lambda group: (group == os.getpgrp(), group != leader)):
+        with contextlib.suppress(ProcessLookupError, PermissionError):
+            os.killpg(group, signal.SIGKILL)
+
+
 def _expire(transport: Transport, instance: str) -> None:
     deadline = time.monotonic() + _PATIENCE
     while time.monotonic() < deadline:
@@ -84,7 +99,6 @@ def main() -> None:
     if not state:
         return
     for group in state["groups"]:
-        with contextlib.suppress(ProcessLookupError, PermissionError):
-            os.killpg(group, signal.SIGKILL)
+        kill_tree(group)
     for instance in state["instances"]:
         _expire(Transport(Login(**state["login"]), retry_for=0), instance)
