@@ -42,6 +42,16 @@ if grep 'worker failed' autoscale.log; then false; fi
 # A rejected job is reported with Slurm's message.
 mw autoscale --pool typo --min 1 --max 1 --provider slurm --time-limit 1h --sbatch=--partition=none &> typo.log &
 await 'grep -qi "worker failed.*invalid partition" typo.log'
+
+# Slurm signals every process of a cancelled job. The task exits with 0, but runs again.
+echo '[ -e up ] && exec touch finished; trap "exit 0" TERM; touch up; sleep 600 & wait' > trapping.sh
+job=$(sbatch --parsable --output job.log --wrap 'exec mw worker --name preempted --label spot=yes')
+task=$(mw submit --detach --here --on spot=yes -- sh trapping.sh)
+await '[ -e up ]'
+scancel $job
+mw worker --name next --label spot=yes &> next.log &
+mw wait $task
+[ -e finished ]
 `
 
 func TestInteropAutoscaleOnSlurm(t *testing.T) {

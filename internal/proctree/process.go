@@ -107,17 +107,3 @@ func Walk(descend func(Process) bool, roots ...int) (found []Process) {
 	}
 	return found
 }
-
-// Pending returns those of the signals that were sent to this process, but that no thread has received yet.
-func Pending(signals ...os.Signal) (pending []os.Signal) {
-	status, _ := os.ReadFile("/proc/self/status")
-	_, rest, _ := bytes.Cut(status, []byte("\nShdPnd:\t"))
-	digits, _, _ := bytes.Cut(rest, []byte("\n"))
-	set, _ := strconv.ParseUint(string(digits), 16, 64)
-	for _, sig := range signals {
-		if has(set, sig.(syscall.Signal)) {
-			pending = append(pending, sig)
-		}
-	}
-	return pending
-}

@@ -37,7 +37,7 @@ func (g *guard) childless() bool {
 // the process group, unless the command is in its grace period or its report is delayed.
 func (g *guard) reap(dead exit) {
 	c := g.commandOf(dead.pid)
-	if c != nil && time.Since(c.began) >= monitorDelay { // The shortest commands skip the cost.
+	if c != nil && time.Since(c.admitted) >= minSyncAge {
 		g.syncSignals()
 	}
 	g.reaping.Lock()

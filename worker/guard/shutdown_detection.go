@@ -23,6 +23,9 @@ const shutdownEnv = "MW_GUARD_SHUTDOWN"
 // shutdownWindow is the longest expected time between the first and the last signal of a shutdown.
 const shutdownWindow = time.Second
 
+// minSyncAge is the age from which the exit of a command is worth a call of syncSignals.
+const minSyncAge = 20 * time.Millisecond
+
 // shutdownSignals lists the signals of a shutdown. SIGCONT only announces it: Slurm sends that signal
 // before SIGTERM, and so does [Launcher.ExpectShutdown].
 var shutdownSignals = []os.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGCONT}

@@ -131,6 +131,7 @@ func (g *guard) admit(c *child) (fork uint64) {
 	if c.revoked || c.signal != 0 {
 		return 0
 	}
+	c.admitted = time.Now()
 	g.forks++
 	g.forking = append(g.forking, g.forks)
 	return g.forks

@@ -104,7 +104,7 @@ type child struct {
 	// part that finishes last reports the command's exit.
 	parts atomic.Int32
 
-	began time.Time
+	admitted, began time.Time // before and after the fork
 
 	// These fields are guarded by guard.mu until the child is reaped, and are constant afterwards.
 	pid       int
