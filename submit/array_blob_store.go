@@ -42,7 +42,7 @@ func (s *storedElements) find(ctx context.Context, position int) (e blobstore.El
 		if settings, s.err = s.a.c.blobs.Settings(ctx); settings.URL != "" {
 			var namespace string
 			namespace, s.err = s.a.c.blobs.Namespace(ctx, s.a.id)
-			s.reader = blobstore.NewElementReader(s.a.c.store(), namespace, s.last)
+			s.reader = s.a.c.blobs.NewElementReader(s.a.c.store(), namespace, s.last)
 		}
 	}
 	if s.available() {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/task"
 )
@@ -35,6 +37,34 @@ type Segment struct {
 	Worker   string          `json:"worker"`
 	Elements []Element       `json:"elements,omitempty"`
 	Silent   []SilentElement `json:"silent,omitempty"`
+
+	// Submitted is the result of [Client.Submitted]. It distinguishes arrays with the same ID, which a
+	// copied or rolled-back cluster issues again.
+	Submitted int64 `json:"submitted,omitempty"`
+}
+
+// Submitted returns the time at which a namespace's task was submitted, in Unix milliseconds on
+// ZooKeeper's clock. It returns 0 if the time is unknown.
+func (c *Client) Submitted(ctx context.Context, namespace string) (millis int64, err error) {
+	n, _ := task.ParseSeq(path.Base(namespace))
+	err = c.withSession(ctx, func(s *coordinator.Session) error {
+		stat, exists, err := s.Exists(ctx, task.Path(n.TaskID()))
+		if exists {
+			millis = stat.Ctime.UnixMilli()
+		}
+		if exists || err != nil {
+			return err
+		}
+		data, _, err := s.Get(ctx, task.HistoryBlockPath(task.HistoryOf(n)))
+		if errors.Is(err, coordinator.ErrNoNode) {
+			return nil
+		}
+		if f, _ := task.ParseHistory(task.HistoryOf(n), data).Find(n); !f.Submitted.IsZero() {
+			millis = f.Submitted.UnixMilli()
+		}
+		return err
+	})
+	return millis, err
 }
 
 // A SilentElement is the record of an element that succeeded without output. It holds the position,
@@ -74,7 +104,7 @@ func (s Segment) Blobs(namespace string) map[string][]byte {
 	partOf := func(position int) *part {
 		p := parts[position/segmentBlock]
 		if p == nil {
-			p = &part{Segment{Worker: s.Worker}, position, position}
+			p = &part{Segment{Worker: s.Worker, Submitted: s.Submitted}, position, position}
 			parts[position/segmentBlock] = p
 		}
 		p.first, p.last = min(p.first, position), max(p.last, position)
@@ -100,9 +130,11 @@ func (s Segment) Blobs(namespace string) map[string][]byte {
 // An ElementReader looks up the records of one array's elements, in ascending order of position. It
 // is not safe for concurrent use.
 type ElementReader struct {
+	client    *Client
 	store     blob.Store
 	namespace string
 	last      int
+	submitted int64 // read by the first lookup
 
 	block   int             // the block whose segments have been listed; -1 before the first lookup
 	unread  []segmentKey    // sorted by first position
@@ -115,8 +147,8 @@ type segmentKey struct {
 }
 
 // NewElementReader returns a reader for the positions up to last.
-func NewElementReader(store blob.Store, namespace string, last int) *ElementReader {
-	return &ElementReader{store: store, namespace: namespace, last: last, block: -1}
+func (c *Client) NewElementReader(store blob.Store, namespace string, last int) *ElementReader {
+	return &ElementReader{client: c, store: store, namespace: namespace, last: last, block: -1}
 }
 
 // Find returns the latest attempt of an element, and reports whether the store has a record.
@@ -138,6 +170,12 @@ func (r *ElementReader) Find(ctx context.Context, position int) (e Element, foun
 
 func (r *ElementReader) list(ctx context.Context, block int) error {
 	keys, err := r.store.List(ctx, segmentDir(r.namespace, block))
+	if err == nil && r.block < 0 {
+		err = r.store.Retry(ctx, func() (err error) {
+			r.submitted, err = r.client.Submitted(ctx, r.namespace)
+			return err
+		})
+	}
 	if err != nil {
 		return err
 	}
@@ -172,6 +210,9 @@ func (r *ElementReader) readAhead(ctx context.Context, from int) error {
 	}
 	r.unread = r.unread[len(segments):]
 	for _, s := range segments {
+		if s.Submitted != 0 && r.submitted != 0 && s.Submitted != r.submitted {
+			continue
+		}
 		for _, e := range s.Silent {
 			started := time.UnixMicro(e[2]).UTC()
 			s.Elements = append(s.Elements, Element{int(e[0]), int(e[1]), task.Attempt{

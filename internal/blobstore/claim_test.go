@@ -3,6 +3,7 @@ package blobstore
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/blob/s3/s3test"
 	"github.com/mwqueue/mw/internal/bulk"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
@@ -149,6 +151,41 @@ func TestRewrittenRecordsKeepUnknownFields(t *testing.T) {
 			if data, _, _ := f.s.Get(f.ctx, path); !strings.Contains(string(data), field) || strings.Contains(string(data), "budget") {
 				t.Errorf("%s has %s, want %s and no budget", path, data, field)
 			}
+		}
+	})
+}
+
+func TestArraysWithAReusedIDKeepTheirOwnRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		NewMemory(t)
+		original := newSite(t, "s3://bucket")
+		sites := map[string]*site{"original": original, "copy": openSite(t, original.disk)}
+		var namespace string
+		for name, c := range sites {
+			time.Sleep(time.Second)
+			namespace = Must(c.Namespace(c.ctx, c.submit(task.Spec{Shell: "true"})))
+			segment := Segment{Worker: name, Elements: []Element{{Number: 1}}, Submitted: Must(c.Submitted(c.ctx, namespace))}
+			Must(0, PutSegment(c.ctx, c.Store(0), namespace, segment))
+		}
+		for name, c := range sites {
+			if e, _, err := c.NewElementReader(c.Store(0), namespace, 0).Find(c.ctx, 0); e.Worker != name {
+				t.Errorf("the %s has read the record of %q, with the error %v", name, e.Worker, err)
+			}
+		}
+	})
+}
+
+func TestCollectionFreesAFullStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &disaster{t: t, mount: func(bool) {}, dice: rand.New(rand.NewPCG(0, 0))}
+		t.Cleanup(func() { OpenS3 = nil })
+		c := newSite(t, d.useS3())
+		done := Must(c.run("in", "out"))
+		d.setFault(s3test.Full)
+		time.Sleep(time.Minute)
+		c.remove(done)
+		if _, err := c.Collect(c.ctx); d.has(done.output) {
+			t.Errorf("the garbage is left, and the collection returned %v", err)
 		}
 	})
 }

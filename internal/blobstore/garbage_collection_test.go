@@ -157,7 +157,7 @@ func (f *fixture) wantKeys(want ...string) {
 
 // Each change moves or creates a reference. It happens before the collector's first request, then
 // before its second request, and so on. The referenced blobs must always survive, and garbage must not.
-func TestCollectionAtEveryInterleaving(t *testing.T) {
+func TestLongCollectionAtEveryInterleaving(t *testing.T) {
 	workflow := func(f *fixture) task.Spec {
 		return task.Spec{Workflow: &task.Workflow{Plan: []task.Step{{Name: strings.Repeat("large", 500), Spec: f.spec}}}}
 	}

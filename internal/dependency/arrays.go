@@ -373,7 +373,7 @@ func (d Reader) readStoredRecords(ctx context.Context, id task.ID, states []arra
 	if settings, err := d.Blobs.Settings(ctx); settings.URL == "" || !slices.Contains(known, false) {
 		return err
 	}
-	records := blobstore.NewElementReader(d.Blobs.Store(d.Patience), blobstore.TaskNamespace(d.Tree, id), len(states)-1)
+	records := d.Blobs.NewElementReader(d.Blobs.Store(d.Patience), blobstore.TaskNamespace(d.Tree, id), len(states)-1)
 	for position, state := range states {
 		if !state.Ran() || known[position] {
 			continue

@@ -44,6 +44,7 @@ type TaskReader interface {
 
 // A BlobReader is a [blobstore.Client] or a [blobstore.ReadBreaker].
 type BlobReader interface {
+	NewElementReader(store blob.Store, namespace string, last int) *blobstore.ElementReader
 	Settings(context.Context) (blobstore.Settings, error)
 	Store(patience time.Duration) blob.Store
 }

@@ -139,6 +139,7 @@ func (w *Worker) upload(ctx context.Context, reports []*report) error {
 // uploadElements stores the records of one array's elements as a segment.
 func (w *Worker) uploadElements(ctx context.Context, reports []*report) error {
 	segment := blobstore.Segment{Worker: w.instance}
+	segment.Submitted, _ = w.blobs.Submitted(ctx, w.namespace(reports[0].job)) // Readers also accept a segment without this time.
 	for _, r := range reports {
 		a := *r.record
 		if r.status == task.StatusDone && a.StdoutBytes+a.StderrBytes == 0 && len(a.Result)+a.ResultBytes+len(a.Error) == 0 {

@@ -147,7 +147,7 @@ func testOutage(t *testing.T, f fault) {
 			t.Errorf("%s needed %d attempts", h.ID(), r.Attempts)
 		}
 	}
-	records := blobstore.NewElementReader(c.Blobs().Store(0), must(c.Blobs().Namespace(ctx, elements.ID())), 2)
+	records := c.Blobs().NewElementReader(c.Blobs().Store(0), must(c.Blobs().Namespace(ctx, elements.ID())), 2)
 	for position := range 3 {
 		e, found, err := records.Find(ctx, position)
 		if !found {

@@ -56,7 +56,7 @@ func storeAdoptCommand() *cli.Command {
 need them. This command makes it the only cluster that collects garbage in the
 store. Blobs that it has no record of are deleted after 7 days.
 
-Run it once the original cluster is gone for good, and never in a drill. Also run
+Run it once the original cluster is retired, and never in a drill. Also run
 it after you have restored the store's directory from a backup.`,
 		Flags: cmdline.GlobalFlags(),
 		Action: connect.ListAction(func(c *cli.Context, client ops.Queue) error {
