@@ -15,12 +15,14 @@ verify() {
 		mw results $id | awk 'NR > 1 { print \$(NF - 1), \$NF }' | cmp - <(cd want; sha256sum * | tr -s ' ')"
 }
 verify
-on m 'mw store gc' >> me.log
+on m 'mw store adopt; mw store gc' >> me.log
+on me 'mw store verify' >> me.log 2>&1
 verify
 echo "$FILES files, logs and results are correct"
 
 # A client may not change the store. The master's role may, and the change is audited.
 if on me 'mw store unset' 2>> me.log; then fail 'a client has turned the store off'; fi
+if on me 'mw store adopt' 2>> me.log; then fail 'a client has adopted the store'; fi
 on me 'mw audit' | grep 'store set' > /dev/null
 
 # The artifacts go with their task.
