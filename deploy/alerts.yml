@@ -101,6 +101,40 @@ groups:
           summary: "{{ $value | humanize }} workers died in the last 15 minutes. Check for machines that ran out of memory. \"mw ps --state dead\" lists poison tasks that crashed their workers."
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#worker-crashes
 
+      - alert: MwStoreFailing
+        expr: max(mw_store_state{state=~"missing|full|unwritable|unavailable"}) == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            The blob store is {{ range query "mw_store_state == 1" }}{{ .Labels.state }}{{ end }}:
+            {{ range query "mw_store_last_error" }}{{ .Labels.error }}{{ end }}. "mw store" shows the remedy.
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#blob-store-problems
+
+      - alert: MwStoreAlmostFull
+        expr: max(mw_store_warning{kind="space"}) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The blob store has almost used up its budget or its disk. "mw store" shows the usage.
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#blob-store-problems
+
+      - alert: MwStoreNotCollected
+        expr: max(mw_store_warning{kind="collection"}) == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Garbage collection is suspended or fails, so the blob store only grows. "mw store" shows the reason.
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#blob-store-problems
+
+      - alert: MwUploadsPending
+        expr: mw_worker_spool_blobs > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The worker {{ $labels.instance }} has {{ $value | humanize }} blobs that are not in the blob store yet. "mw store" shows the error.
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#blob-store-problems
+
       - alert: MwServerDown
         expr: up{job="mw-server"} == 0
         for: 2m

@@ -68,11 +68,15 @@ func findNoWorkers(f *Facts) (found []Finding, known bool) {
 	}
 	workers := f.liveWorkers()
 	closed := slices.DeleteFunc(slices.Clone(workers), func(w Worker) bool { return !w.Draining && !w.Drained })
+	drained := slices.IndexFunc(workers, func(w Worker) bool { return w.Drained })
 	switch {
+	case len(closed) < len(workers), drained < 0 && f.Queue.hasAutoscaler(): // a pool may scale to zero
 	case len(workers) == 0:
 		found = append(found, Finding{Text: "no worker is registered, so no task runs", Do: "start mw worker on each machine that should run tasks"})
-	case len(closed) == len(workers):
-		found = append(found, Finding{Text: "all workers are drained or shutting down, so no task starts", Do: "mw undrain " + workers[0].Name})
+	case drained < 0:
+		found = append(found, Finding{Text: "all workers are shutting down, so no task starts", Do: "start mw worker, or mw autoscale"})
+	default:
+		found = append(found, Finding{Text: "all workers are drained or shutting down, so no task starts", Do: "mw undrain " + workers[drained].Name})
 	}
 	return found, true
 }
@@ -89,23 +93,8 @@ func findFailingWorkers(f *Facts) (found []Finding, known bool) {
 	if f.Queue == nil {
 		return nil, false
 	}
-	type count struct{ ended, failed int }
-	var all count
-	of := make(map[string]count) // keyed by worker instance
-	for _, t := range f.Queue.Recent {
-		if t.Ended.IsZero() || t.Worker == "" || t.Spec.Array != nil {
-			continue
-		}
-		c := of[t.Worker]
-		c.ended, all.ended = c.ended+1, all.ended+1
-		if task.Status(t.State).IsFailure() {
-			c.failed, all.failed = c.failed+1, all.failed+1
-		}
-		of[t.Worker] = c
-	}
 	for _, w := range f.liveWorkers() {
-		c := of[w.Instance]
-		others := count{all.ended - c.ended, all.failed - c.failed}
+		c, others := countFailures(f.Queue.Recent, w.Instance)
 		if w.Health == "" && min(c.ended, others.ended) >= minSampleSize && 5*c.failed >= minFailuresInFive*c.ended && 5*others.failed <= others.ended {
 			found = append(found, Finding{
 				About: w.Instance,
@@ -115,6 +104,32 @@ func findFailingWorkers(f *Facts) (found []Finding, known bool) {
 		}
 	}
 	return found, true
+}
+
+type failureCount struct{ ended, failed int }
+
+// countFailures counts the tasks of one worker, and the tasks with the same handlers on other workers.
+// A faulty handler is thus not blamed on the only worker that has it.
+func countFailures(tasks []submit.Task, instance string) (own, others failureCount) {
+	handlers := make(map[string]bool)
+	for _, t := range tasks {
+		if t.Worker == instance {
+			handlers[t.Spec.Handler] = true
+		}
+	}
+	for _, t := range tasks {
+		if t.Ended.IsZero() || t.Worker == "" || t.Spec.Array != nil || !handlers[t.Spec.Handler] {
+			continue
+		}
+		c := &others
+		if t.Worker == instance {
+			c = &own
+		}
+		if c.ended++; task.Status(t.State).IsFailure() {
+			c.failed++
+		}
+	}
+	return own, others
 }
 
 func findDuplicateNames(f *Facts) (found []Finding, known bool) {
@@ -138,7 +153,7 @@ func findDuplicateNames(f *Facts) (found []Finding, known bool) {
 
 func findUnreachableWorkers(f *Facts) (found []Finding, known bool) {
 	for _, w := range f.liveWorkers() {
-		if w.Answer.Err != nil && !errors.Is(w.Answer.Err, submit.ErrNotAsked) {
+		if w.Answer.Err != nil && !errors.Is(w.Answer.Err, submit.ErrNotAsked) && !w.isRemote() {
 			found = append(found, Finding{
 				About: w.Instance, Text: fmt.Sprintf("%s does not answer from here, so its outputs cannot be read: %s", w.Instance, shortReason(w.Answer.Err)),
 				Do: "allow connections from this machine (see the ports in docs/operations/deployment.md), or run mw logs on a machine that can reach the worker",
@@ -171,7 +186,7 @@ func findOldVersions(f *Facts) (found []Finding, known bool) {
 	}
 	var old, lacking []string
 	for _, w := range f.liveWorkers() {
-		if less := missingCapabilities(term.Knows, w.Knows); w.Version != "" && len(less) > 0 {
+		if less := missingCapabilities(term.Knows, w.Knows); w.Version != "" && len(less) > 0 && !w.isRemote() {
 			old, lacking = append(old, w.Instance), append(lacking, less...)
 		}
 	}
@@ -200,7 +215,7 @@ func findUnenforcedMemory(f *Facts) (found []Finding, known bool) {
 	}
 	var free []string
 	for _, w := range f.liveWorkers() {
-		if w.Offers[task.Memory] > 0 && !slices.Contains(w.Enforces, task.Memory) {
+		if w.Offers[task.Memory] > 0 && !slices.Contains(w.Enforces, task.Memory) && !w.isRemote() {
 			free = append(free, w.Instance)
 		}
 	}

@@ -120,12 +120,9 @@ func findExpiringCertificates(f *Facts) (found []Finding, known bool) {
 		if expires.IsZero() || !certexpiry.Due(issued, expires, f.Now) {
 			return
 		}
-		when := "expires in " + roughDuration(left)
-		if left <= 0 {
-			when = "has expired"
-		}
 		found = append(found, Finding{
-			About: name, Text: fmt.Sprintf("the certificate of %s%s %s", name, file, when), Do: "renew it with mw access issue, or renew all certificates with mw access renew --days N",
+			About: name, Text: fmt.Sprintf("the certificate of %s%s %s", name, file, expiryText(left)),
+			Do: "renew it with mw access issue, or renew all certificates with mw access renew --days N",
 		})
 	}
 	for _, s := range f.distinctServers() {
@@ -136,7 +133,23 @@ func findExpiringCertificates(f *Facts) (found []Finding, known bool) {
 	for _, k := range f.keyFiles() {
 		note(k.name, ", in "+k.Path+",", k.Issued, k.Expires)
 	}
-	return found, f.Queue != nil
+	if f.Queue == nil {
+		return found, false
+	}
+	if k := f.Queue.Master.APICertificate; k != nil && !k.Expires.IsZero() && certexpiry.Due(k.Issued, k.Expires, f.Now) {
+		found = append(found, Finding{
+			About: k.Path, Text: fmt.Sprintf("the certificate of the HTTP API, in %s, %s", k.Path, expiryText(k.Expires.Sub(f.Now))),
+			Do: "replace the file on every master; masters reload it automatically",
+		})
+	}
+	return found, true
+}
+
+func expiryText(left time.Duration) string {
+	if left <= 0 {
+		return "has expired"
+	}
+	return "expires in " + roughDuration(left)
 }
 
 func findKeysExposedToCommands(f *Facts) (found []Finding, known bool) {

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/netip"
@@ -17,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/autoscale"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -48,7 +50,7 @@ type Config struct {
 const (
 	recentTasks   = 100
 	waitingTasks  = 500
-	maxTaskGroups = 10 // groups of waiting tasks to diagnose
+	maxTaskGroups = 20 // groups of waiting tasks to diagnose
 )
 
 // Look collects facts from the servers, the active master and the workers, and contacts nothing
@@ -91,13 +93,20 @@ func collectQueue(ctx context.Context, cfg coordinator.Config) (*Queue, error) {
 	if err := client.Connect(ctx); err != nil {
 		return nil, err
 	}
-	g, ctx := errgroup.WithContext(ctx)
+	if q.pools, err = autoscale.ReadPools(ctx, s); err != nil {
+		return nil, err
+	}
+	g, collecting := errgroup.WithContext(ctx)
 	for _, collect := range []func(context.Context, *coordinator.Session, *submit.Client) error{
 		q.collectMaster, q.collectWorkers, q.collectQueueSettings, q.collectTasks, q.collectEnsemble, q.collectBacklog, q.collectCounter, q.collectHooks,
+		q.collectStore, q.collectWebhooks, q.collectTokens,
 	} {
-		g.Go(func() error { return collect(ctx, s, client) })
+		g.Go(func() error { return collect(collecting, s, client) })
 	}
 	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	if err := q.collectSecrets(ctx, s); err != nil {
 		return nil, err
 	}
 	return q, nil
@@ -198,6 +207,7 @@ func (q *Queue) collectTasks(ctx context.Context, _ *coordinator.Session, client
 	if err != nil {
 		return err
 	}
+	q.waiting = waiting.Tasks
 	for _, group := range groupByRequirements(waiting.Tasks) {
 		o, err := client.Outlook(ctx, group[0])
 		if errors.Is(err, submit.ErrNoTask) {
@@ -206,6 +216,7 @@ func (q *Queue) collectTasks(ctx context.Context, _ *coordinator.Session, client
 		if err != nil {
 			return err
 		}
+		o.Workers = append(o.Workers, q.futureWorkers(o.Task.Spec.Nodes, time.Now())...)
 		for _, r := range o.Reasons(time.Now()) {
 			if r.Obstacle == submit.NotMet || r.Obstacle == submit.NotServed {
 				q.Stuck = append(q.Stuck, Stuck{First: group[0], Others: len(group) - 1, Why: r.Text})
@@ -222,6 +233,8 @@ func groupByRequirements(newestFirst []submit.Task) (groups [][]task.ID) {
 	at := make(map[string]int)
 	for _, t := range newestFirst {
 		kind := t.Spec.QueueName() + "\n" + t.Spec.Demand().Key() + "\n" + strings.Join(t.Spec.Requires, " ")
+		// Workers can be restricted to owners, and temporary workers to the time that they have left.
+		kind += fmt.Sprintln("", t.Spec.Owner, t.Spec.Timeout, t.Spec.Nodes)
 		i, known := at[kind]
 		if !known && len(groups) == maxTaskGroups {
 			continue

@@ -2,10 +2,16 @@ package doctor
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/autoscale"
 	"github.com/mwqueue/mw/internal/backlog"
+	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/hookhealth"
+	"github.com/mwqueue/mw/internal/lease"
+	"github.com/mwqueue/mw/internal/webhook/outbox"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -74,6 +80,14 @@ type Queue struct {
 	Stuck     []Stuck
 
 	hooks *hookhealth.Report // from the active master
+
+	store          blobstore.StoreHealth
+	pools          []autoscale.Status
+	undelivered    []outbox.Status
+	waiting        []submit.Task // a sample
+	missingSecrets []secretUse
+	tokens         []auth.Token
+	tokensHidden   bool // this machine's role cannot list tokens
 }
 
 // A Worker holds the facts about one registered worker.
@@ -82,6 +96,10 @@ type Worker struct {
 	Answer       submit.Answer
 	DrainedSince time.Time // set if Drained; on the ZooKeeper server's clock
 }
+
+// isRemote reports whether the worker uses the HTTP API. Such a worker accepts no connections, and runs
+// only handlers.
+func (w Worker) isRemote() bool { return slices.Contains(w.Knows, lease.Remote) }
 
 // A QueueState is a result of [submit.Client.Queues], with the time of the queue's last change.
 type QueueState struct {

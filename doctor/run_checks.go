@@ -1,5 +1,7 @@
 package doctor
 
+import "github.com/mwqueue/mw/internal/blobstore"
+
 // A Finding is one current or upcoming problem.
 type Finding struct {
 	Check string `json:"check"`           // name of the check; see [Checks]
@@ -38,12 +40,19 @@ var checks = []check{
 	{Check{"open", "only authorized clients can run commands"}, findOpenService},
 	{Check{"keys", "other users cannot read the private keys"}, findReadableKeys},
 	{Check{"expiry", "no certificate expires soon"}, findExpiringCertificates},
+	{Check{"tokens", "no API token expires soon"}, findExpiringTokens},
 	{Check{"master", "a master is active and answers"}, findNoMaster},
 	{Check{"workers", "workers accept tasks"}, findNoWorkers},
+	{Check{"store", "the blob store, if any, is readable and writable"}, findStoreProblems(blobstore.ProblemOutage)},
+	{Check{"uploads", "workers can upload their artifacts"}, findStoreProblems(blobstore.ProblemUploads)},
+	{Check{"pools", "autoscalers can start workers"}, findBrokenPools},
 	{Check{"health", "no worker is unhealthy or quarantined"}, findSickWorkers},
 	{Check{"failing", "no worker fails far more tasks than the others"}, findFailingWorkers},
 	{Check{"hooks", "hooks start and succeed"}, findHookProblems},
+	{Check{"webhooks", "webhooks are delivered"}, findUndeliveredWebhooks},
+	{Check{"secrets", "the secrets of schedules and waiting tasks exist"}, findMissingSecrets},
 	{Check{"disk", "the disks have free space"}, findFullDisks},
+	{Check{"space", "artifacts have enough space"}, findStoreProblems(blobstore.ProblemSpace)},
 	{Check{"counter", "the task counter is far from its limit"}, findExhaustedCounter},
 	{Check{"encrypted", "connections to other machines are encrypted"}, findPlainConnections},
 	{Check{"run-as", "commands cannot read their worker's private key"}, findKeysExposedToCommands},
@@ -56,6 +65,7 @@ var checks = []check{
 	{Check{"logs", "the servers remove old logs"}, findUnpurgedLogs},
 	{Check{"members", "the ensemble tolerates the failure of a server"}, findFewMembers},
 	{Check{"standby", "a standby master is ready to take over"}, findNoStandby},
+	{Check{"failover", "every master can serve artifacts"}, findStoreProblems(blobstore.ProblemFailover)},
 	{Check{"deaths", "worker crashes are detected immediately"}, findUnwatchedWorkers},
 	{Check{"behind", "no server lags behind the leader"}, findLaggingServers},
 	{Check{"slow", "the servers answer quickly"}, findSlowServers},
@@ -65,6 +75,7 @@ var checks = []check{
 	{Check{"alike", "all workers have the same time zone and LANG"}, findEnvironmentDifferences},
 	{Check{"needs", "the workers meet the requirements of waiting tasks"}, findUnmetNeeds},
 	{Check{"backlog", "the waiting tasks are well within their limits"}, findFullBacklogs},
+	{Check{"garbage", "garbage collection works"}, findStoreProblems(blobstore.ProblemCollection)},
 	{Check{"paused", "no queue with tasks is paused"}, findPausedQueues},
 	{Check{"drained", "no worker has been left drained"}, findDrainedWorkers},
 	{Check{"schedules", "all schedules can submit their tasks"}, findBrokenSchedules},

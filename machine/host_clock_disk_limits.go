@@ -77,6 +77,9 @@ type Report struct {
 	// Key is the file with which the process authenticates, or nil if it has no credentials.
 	Key *KeyFile `json:"key,omitempty"`
 
+	// APICertificate is the certificate of a master's HTTP API, or nil if the API has none of its own.
+	APICertificate *KeyFile `json:"api_certificate,omitempty"`
+
 	// RunAs is the user as which a worker runs commands. If it is empty, commands run as the
 	// worker's own user and can read the worker's key file.
 	RunAs string `json:"run_as,omitempty"`

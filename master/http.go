@@ -121,7 +121,10 @@ func (c *candidate) serveQueries(l *direct.Listener) (stop func()) {
 	mux.HandleFunc("GET /match", c.matchTasks)
 	mux.HandleFunc("GET /board", c.m.apiBoard) // the web UI of a standby master reads this route
 	mux.HandleFunc("GET "+machine.Path, func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode(machine.Report{Machine: machine.Here(""), Version: c.m.cfg.Version, Key: machine.KeyFileOf(c.m.cfg.KeyFile), Watchers: new(l.Watchers())})
+		_ = json.NewEncoder(w).Encode(machine.Report{
+			Machine: machine.Here(""), Version: c.m.cfg.Version, Watchers: new(l.Watchers()),
+			Key: machine.KeyFileOf(c.m.cfg.KeyFile), APICertificate: machine.KeyFileOf(c.m.cfg.APICertFile),
+		})
 	})
 	all := http.NewServeMux() // transfers have their own request limit, so that they cannot starve the queries
 	all.Handle("/", httpguard.LimitRequests(maxRequests, mux))

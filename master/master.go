@@ -8,12 +8,14 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/backlog"
+	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/certexpiry"
 	"github.com/mwqueue/mw/master/history"
 )
@@ -40,6 +42,7 @@ type Master struct {
 	// leader replies.
 	loads    chan chan<- load
 	counters counters
+	blobs    atomic.Pointer[blobstore.Service] // of the latest session; set before the first term
 
 	// Each of these fields ensures that a warning is logged only once. The warnings are: ZooKeeper
 	// allows only short sessions, a worker cannot be reached directly, and the active master cannot
@@ -87,7 +90,7 @@ func (m *Master) Run(ctx context.Context) error {
 	defer server.Close()
 	watching, stopWatching := context.WithCancel(ctx)
 	defer stopWatching()
-	wg.Go(func() { certexpiry.Watch(watching, m.cfg.Log, m.cfg.KeyFile, m.cfg.CertFile) })
+	wg.Go(func() { certexpiry.Watch(watching, m.cfg.Log, m.cfg.KeyFile, m.cfg.CertFile, m.cfg.APICertFile) })
 
 	var pause coordinator.Backoff
 	for {
@@ -193,6 +196,10 @@ type Config struct {
 	// CertFile is the path of this process's certificate, if it is not in KeyFile. The
 	// certificate's expiry is logged and exported as a metric.
 	CertFile string
+
+	// APICertFile is the path of the HTTP API's certificate, if it has its own. The master reports its
+	// expiry like that of CertFile.
+	APICertFile string
 
 	// DefaultStore is a directory, as an absolute path, that becomes the cluster's blob store unless
 	// "mw store" has configured the store. Default: none.

@@ -102,7 +102,7 @@ func (l *leader) load() load {
 // and, while the master leads, the load of the queues.
 func (m *Master) Metrics() http.Handler {
 	return metrics.Handler(func(ctx context.Context, p *metrics.Page) {
-		certexpiry.WriteMetrics(p, m.cfg.KeyFile, m.cfg.CertFile)
+		certexpiry.WriteMetrics(p, m.cfg.KeyFile, m.cfg.CertFile, m.cfg.APICertFile)
 		procmetrics.Write(p)
 		term := m.counters.write(p)
 		if term == 0 {
@@ -116,6 +116,7 @@ func (m *Master) Metrics() http.Handler {
 			writeLoad(p, <-reply)
 		case <-ctx.Done():
 		}
+		m.blobs.Load().WriteMetrics(ctx, p)
 	})
 }
 

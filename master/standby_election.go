@@ -86,6 +86,8 @@ func (m *Master) campaign(ctx context.Context, s *coordinator.Session) error {
 			m.log.Warn().Err(err).Msg("cannot create the blob store")
 		}
 	}
+	c.blobs.Servers = m.cfg.Coordinator.Servers
+	m.blobs.Store(c.blobs)
 	c.wg.Go(func() { c.blobs.Run(following, c.direct) })
 	c.wg.Go(func() {
 		f := &watcher{s: s, updates: c.updates, dead: newWorkerMonitor(c).awaitDeath, leads: &c.leads, debouncer: c.debouncer}

@@ -133,6 +133,8 @@ var sentinels = []struct {
 	{"no_blob", http.StatusNotFound, blob.ErrNotFound},
 	{"hash_mismatch", http.StatusUnprocessableEntity, blob.ErrMismatch},
 	{"store_unavailable", http.StatusBadGateway, blob.ErrUnavailable},
+	{"store_full", http.StatusInsufficientStorage, blob.ErrFull},
+	{"store_denied", http.StatusBadGateway, blob.ErrDenied},
 	{"files_conflict", http.StatusConflict, submit.ErrFilesConflict},
 	{"files_incomplete", http.StatusBadGateway, submit.ErrFilesIncomplete},
 

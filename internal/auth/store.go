@@ -79,6 +79,11 @@ func (st Store) Tokens(ctx context.Context) ([]Token, error) {
 	if err != nil {
 		return nil, err
 	}
+	return ReadTokens(ctx, s)
+}
+
+// ReadTokens is like [Store.Tokens], for a caller that has a session.
+func ReadTokens(ctx context.Context, s *coordinator.Session) ([]Token, error) {
 	records, _, err := readRecords(ctx, s)
 	tokens := make([]Token, len(records))
 	for i, r := range records {

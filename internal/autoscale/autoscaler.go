@@ -68,6 +68,8 @@ type Autoscaler struct {
 	policy   *policy
 	problem  string // the last round's error, which is logged only once
 	hasUnfit bool   // the last round found tasks that the pool cannot run
+	failure  string // why the last worker failed
+	failedAt time.Time
 
 	mu       sync.Mutex // protects the fields below
 	size     poolSize
@@ -116,9 +118,11 @@ func (a *Autoscaler) lead(ctx context.Context, s *coordinator.Session) error {
 	}
 	a.cfg.Log.Info().Int("min", a.cfg.Min).Int("max", a.cfg.Max).Msg("autoscaler active")
 	defer a.setSize(poolSize{})
+	var status []byte
 	for {
 		if err := a.round(ctx, s, lock); ctx.Err() == nil {
 			a.report(err)
+			status = a.publishStatus(ctx, lock, status)
 		}
 		select {
 		case <-time.After(a.cfg.Interval):
@@ -127,7 +131,7 @@ func (a *Autoscaler) lead(ctx context.Context, s *coordinator.Session) error {
 		case <-ctx.Done():
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
 			defer cancel()
-			a.report(a.releasePermanent(ctx, s, lock))
+			a.report(errors.Join(a.writeStatus(ctx, lock, nil), a.releasePermanent(ctx, s, lock)))
 			return nil
 		}
 	}
@@ -280,6 +284,7 @@ func (a *Autoscaler) start(ctx context.Context, lock *coordinator.Lock, t ticket
 // counting toward the maximum.
 func (a *Autoscaler) revoke(ctx context.Context, lock *coordinator.Lock, r revocation) error {
 	if r.failure != "" {
+		a.failure, a.failedAt = r.failure, time.Now()
 		pause := a.policy.failed(r.Index, time.Now())
 		a.cfg.Log.Warn().Str("worker", r.WorkerName()).Str("reason", r.failure).Stringer("backoff", pause.Round(time.Second)).Msg("worker failed")
 		a.mu.Lock()

@@ -2,7 +2,6 @@ package blobstore
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -213,15 +212,9 @@ func (c *Client) currentRoute(ctx context.Context) (*route, error) {
 	return r, nil
 }
 
-// A serverRecord is the data of a master's znode under serversPath.
-type serverRecord struct {
-	Root   string      `json:"root"` // the URL of the store that the master serves
-	Direct task.Direct `json:"direct"`
-}
-
 // routeThroughMaster sets r's back end to a master that serves the store and responds.
 func (c *Client) routeThroughMaster(ctx context.Context, s *coordinator.Session, r *route) error {
-	names, _, err := s.Children(ctx, serversPath)
+	servers, err := readServers(ctx, s, r.root)
 	if err != nil {
 		return err
 	}
@@ -230,24 +223,34 @@ func (c *Client) routeThroughMaster(ctx context.Context, s *coordinator.Session,
 		return err
 	}
 	failure := fmt.Errorf("no running master can access %s", r.root.URL)
-	for _, name := range names {
-		var server serverRecord
-		if data, _, err := s.Get(ctx, serversPath+"/"+name); err != nil || json.Unmarshal(data, &server) != nil || server.Root != r.root.URL {
+	if len(servers) > 0 && servers[0].accessTo(r.root).Error != "" {
+		failure = fmt.Errorf("%w: %s", failure, servers[0].Access.Error)
+	}
+	for _, server := range servers {
+		if server.Root != r.root.URL {
 			continue
 		}
-		t := direct.Transport(server.Direct, direct.Addrs(server.Direct, s.LocalAddr(), c.servers)...)
-		t.DisableKeepAlives, t.MaxIdleConnsPerHost, t.IdleConnTimeout = false, Concurrency, 2*time.Second
-		t.ResponseHeaderTimeout = 0 // blob.Store detects stalls
-		r.Backend, r.transport = &blob.Remote{Transport: t, URL: "http://localhost", UploadKey: string(key)}, t
-		probing, cancel := context.WithTimeout(ctx, probeTimeout)
-		_, err := r.Size(probing, blob.Key(inputsDir, blob.Sum(nil)))
-		if cancel(); err == nil || errors.Is(err, blob.ErrNotFound) {
-			return nil
+		if failure = r.connect(ctx, s, server.Direct, c.servers, string(key)); failure == nil {
+			break
 		}
-		r.close()
-		failure = fmt.Errorf("%w (master at %s)", err, server.Direct.Addr)
 	}
 	return failure
+}
+
+// connect sets r's back end to a master, and checks that the master responds.
+func (r *route) connect(ctx context.Context, s *coordinator.Session, master task.Direct, servers []string, key string) error {
+	t := direct.Transport(master, direct.Addrs(master, s.LocalAddr(), servers)...)
+	t.DisableKeepAlives, t.MaxIdleConnsPerHost, t.IdleConnTimeout = false, Concurrency, 2*time.Second
+	t.ResponseHeaderTimeout = 0 // blob.Store detects stalls
+	r.Backend, r.transport = &blob.Remote{Transport: t, URL: "http://localhost", UploadKey: key}, t
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	_, err := r.Size(ctx, blob.Key(inputsDir, blob.Sum(nil)))
+	if err == nil || errors.Is(err, blob.ErrNotFound) {
+		return nil
+	}
+	r.close()
+	return fmt.Errorf("%w (master at %s)", err, master.Addr)
 }
 
 // Concurrency is the number of blobs that one operation transfers in parallel.

@@ -2,8 +2,6 @@ package blobstore
 
 import (
 	"context"
-	"crypto/subtle"
-	"errors"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -19,22 +17,28 @@ import (
 // A Service is a master's part in the blob store for one session. Active and standby masters serve
 // the store and collect garbage if they can access it. The active master also creates new stores.
 type Service struct {
+	// Servers are the addresses of ZooKeeper, which help to reach other masters. Set them before Run.
+	Servers []string
+
 	s   *coordinator.Session
 	log zerolog.Logger
 
 	store   atomic.Pointer[openStore] // nil if this master cannot access the store
 	collect chan struct{}             // capacity 1; requests a garbage collection
+
+	refusing chan struct{} // capacity 1; requests a probe after the store has refused an upload
 }
 
 type openStore struct {
 	blob.Backend
 	root    Location
 	handler http.Handler
+	refusal func() error // see servedBackend.refusal
 }
 
 // NewService returns a service that is not running yet.
 func NewService(s *coordinator.Session, log zerolog.Logger) *Service {
-	return &Service{s: s, log: log, collect: make(chan struct{}, 1)}
+	return &Service{s: s, log: log, collect: make(chan struct{}, 1), refusing: make(chan struct{}, 1)}
 }
 
 // ServeHTTP serves the store below [blob.URLPrefix].
@@ -56,7 +60,7 @@ func (v *Service) Run(ctx context.Context, at task.Direct) {
 	changes := v.s.FollowData(ctx, Path)
 	var settings Settings
 	var retry <-chan time.Time
-	for failing := false; ; {
+	for m := newMonitor(v, at); ; {
 		select {
 		case data, ok := <-changes:
 			if !ok {
@@ -64,15 +68,13 @@ func (v *Service) Run(ctx context.Context, at task.Direct) {
 			}
 			settings = parseSettings(data.Bytes)
 		case <-retry:
+		case <-v.refusing:
 		}
 		retry = nil
-		err := v.open(ctx, settings, at)
-		if err != nil {
-			if retry = time.After(5 * time.Second); !failing && ctx.Err() == nil {
-				v.log.Warn().Str("store", settings.URL).Err(err).Msg("this master cannot access the blob store")
-			}
+		if wait := m.step(ctx, settings); wait > 0 {
+			retry = time.After(wait)
 		}
-		if failing = err != nil; v.store.Load() != nil {
+		if v.store.Load() != nil {
 			if startCollector(); settings.Collect > settings.Collected {
 				v.requestCollection()
 			}
@@ -84,38 +86,3 @@ func (v *Service) Run(ctx context.Context, at task.Direct) {
 	}
 }
 
-// open opens the configured store, and publishes that this master serves it.
-func (v *Service) open(ctx context.Context, settings Settings, at task.Direct) error {
-	root, record := settings.root(), serversPath+"/"+v.s.Name()
-	if store := v.store.Load(); store != nil && store.root == root {
-		return nil
-	}
-	if v.store.Swap(nil) != nil {
-		_ = v.s.Delete(ctx, record, coordinator.AnyVersion) // clients ignore the record of another store
-	}
-	if settings.URL == "" {
-		return nil
-	}
-	backend, err := openCurrent(ctx, v.s, root)
-	if err != nil {
-		return err
-	}
-	key, _, err := v.s.Get(ctx, uploadKeyPath)
-	if err != nil {
-		return err
-	}
-	v.store.Store(&openStore{backend, root, blob.Handler(backend, func(given string) bool {
-		return subtle.ConstantTimeCompare([]byte(given), key) == 1
-	})})
-	if at == (task.Direct{}) {
-		return nil
-	}
-	data := encode(serverRecord{root.URL, at})
-	if _, err = v.s.Create(ctx, record, data, coordinator.Ephemeral); errors.Is(err, coordinator.ErrNodeExists) {
-		_, err = v.s.Set(ctx, record, data, coordinator.AnyVersion)
-	}
-	if err != nil {
-		v.store.Store(nil)
-	}
-	return err
-}

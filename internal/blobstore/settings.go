@@ -27,7 +27,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/url"
 	"path"
 	"strings"
@@ -175,7 +174,7 @@ func openBackend(ctx context.Context, root Location, create bool) (blob.Backend,
 		_, err = b.Size(ctx, blob.Marker)
 	}
 	if errors.Is(err, blob.ErrNotFound) { // callers must not mistake this error for a missing blob
-		err = fmt.Errorf("%s/%s: %w", root.URL, blob.Marker, fs.ErrNotExist)
+		err = missingMarker(root)
 	}
 	return b, err
 }

@@ -17,6 +17,7 @@ import (
 // Blobs manages the blob store, and transfers inputs and files. An [Uploader] combines the operations on
 // inputs in the required order.
 type Blobs interface {
+	StoreHealth(ctx context.Context) (blobstore.StoreHealth, error)
 	BlobStore(ctx context.Context) (StoreInfo, error)
 	ConfigureStore(ctx context.Context, change blobstore.Change) (StoreInfo, error)
 	CollectGarbage(ctx context.Context) (StoreInfo, error)

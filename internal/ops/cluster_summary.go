@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/hookhealth"
 )
 
@@ -19,6 +20,8 @@ type Summary struct {
 	Workers  WorkerSummary `json:"workers"`
 	Backlog  Backlog       `json:"backlog"`
 	Warnings []string      `json:"warnings"`
+
+	Store *blobstore.StoreHealth `json:"store,omitempty"` // Nil if the cluster has no blob store.
 }
 
 // A MasterSummary describes the active master and its standbys.
@@ -95,6 +98,7 @@ func (d Direct) Summary(ctx context.Context) (Summary, error) {
 		}
 	}
 	s.addWarnings(o.Workers, o.Queues)
+	s.addStore(d.StoreHealth(ctx))
 	s.addHookWarnings(hooks, o.Tasks)
 	s.Warnings = append(s.Warnings, d.webhookWarnings(ctx)...)
 	return s, ctx.Err()

@@ -97,7 +97,10 @@ func (d Direct) Explain(ctx context.Context, id task.ID) (Explanation, error) {
 	if err != nil {
 		return Explanation{}, err
 	}
-	return NewExplanation(o, time.Now()), nil
+	e := NewExplanation(o, time.Now())
+	health, err := d.StoreHealth(ctx)
+	e.Reasons = append(e.Reasons, storeReasons(o.Task, health)...)
+	return e, err
 }
 
 // NewExplanation returns the view of o at the given time.

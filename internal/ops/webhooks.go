@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/mwqueue/mw/internal/webhook"
 	"github.com/mwqueue/mw/internal/webhook/outbox"
@@ -83,11 +82,10 @@ func (d Direct) deliveryOf(ctx context.Context, t submit.Task) (*outbox.Status, 
 // webhookWarnings reports the recent deliveries that have failed or are being retried. The caller's other
 // reads report an unavailable server.
 func (d Direct) webhookWarnings(ctx context.Context) (warnings []string) {
-	for _, state := range []webhook.State{webhook.Failed, webhook.Pending} {
-		found, _ := d.WebhookStore().Deliveries(ctx, outbox.Query{State: state})
-		if i := slices.IndexFunc(found, func(s outbox.Status) bool { return s.Error != "" && time.Since(s.Last) < 24*time.Hour }); i >= 0 {
-			warnings = append(warnings, fmt.Sprintf(`the webhook of task %s was not delivered: %s; see "mw webhook deliveries --state %s"`, task.ID(found[i].Task).Short(), found[i].Error, state))
-		}
+	found, _ := d.WebhookStore().RecentFailures(ctx)
+	for _, s := range found {
+		warnings = append(warnings, fmt.Sprintf(`the webhook of task %s was not delivered: %s; see "mw webhook deliveries --state %s"`,
+			task.ID(s.Task).Short(), s.Error, s.State))
 	}
 	return warnings
 }

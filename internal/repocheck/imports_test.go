@@ -27,7 +27,7 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"internal/autoscale", "internal/placement coordinator task metrics", "the autoscaler needs only a session and the placement rules"},
 	{"internal/retries/lookup", "internal/retries coordinator task/...", "all roles share the search for retries"},
 
-	{"internal/blobstore", "coordinator task/... direct internal/attempts", "every role uses the blob store"},
+	{"internal/blobstore", "coordinator task/... direct metrics internal/attempts", "every role uses the blob store"},
 
 	// Pure packages, which do no I/O.
 	{"internal/workflow", "task/...", "the rules of workflows are pure"},

@@ -16,6 +16,7 @@ func (s *Server) routeCluster() {
 	handle(s, api.GetSummary, func(c *call, ctx context.Context, _ api.None) (ops.Summary, error) {
 		return c.queue.Summary(ctx)
 	})
+	s.routeDiagnosis()
 	overviews := overviewCache{poll: s.queue.Monitor()}
 	handle(s, api.GetOverview, func(c *call, ctx context.Context, _ api.None) (ops.Overview, error) {
 		o, err := overviews.get(ctx)

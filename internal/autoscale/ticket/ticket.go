@@ -10,14 +10,18 @@ import (
 	"strings"
 )
 
-// root is under /groups because clients can create znodes there with every version's ACLs.
-const root = "/groups/.autoscale/"
+// Root is the parent of all pools.
+// It is under /groups because clients can create znodes there with every version's ACLs.
+const Root = "/groups/.autoscale"
+
+// PoolPath returns the znode of a pool.
+func PoolPath(pool string) string { return Root + "/" + pool }
 
 // Dir returns the parent znode of a pool's tickets.
-func Dir(pool string) string { return root + pool + "/tickets" }
+func Dir(pool string) string { return PoolPath(pool) + "/tickets" }
 
 // LockPath returns the lock that the active autoscaler of a pool holds.
-func LockPath(pool string) string { return root + pool + "/lock" }
+func LockPath(pool string) string { return PoolPath(pool) + "/lock" }
 
 // A Ticket permits one worker to join a pool.
 type Ticket struct {

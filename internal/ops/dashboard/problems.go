@@ -5,8 +5,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -60,12 +62,20 @@ func (s *Service) Problems(ctx context.Context, mayRead MayRead) (p ClusterProbl
 	if err != nil {
 		return p, err
 	}
+	store, err := s.store.get(struct{}{}, func() (blobstore.StoreHealth, time.Duration, error) {
+		health, err := s.queue.StoreHealth(ctx)
+		return health, 2 * time.Second, err
+	})
+	if err != nil {
+		return p, err
+	}
 	var cluster, failures []ClusterProblem
 	var oldest []TaskRow
 	now := time.Now()
 	f.with(func(x *index) {
 		p.Coverage, cluster, failures, oldest = x.coverage(), x.clusterProblems(now), x.failures(mayRead, now), x.longestWaiting(now)
 	})
+	cluster = append(storeProblems(store), cluster...)
 	for _, server := range servers {
 		if server.Error != "" {
 			cluster = append(cluster, ClusterProblem{Severity: severityError, Subject: "cluster", Title: "Server " + server.Server + " is down", Detail: server.Error})
@@ -89,6 +99,21 @@ func (s *Service) Problems(ctx context.Context, mayRead MayRead) (p ClusterProbl
 	rank := func(p ClusterProblem) int { return 2*boolInt(p.Count > 0) + boolInt(p.Severity == severityWarning) }
 	slices.SortStableFunc(p.Problems, func(a, b ClusterProblem) int { return rank(a) - rank(b) })
 	return p, nil
+}
+
+// storeProblems omits masters that lack a working store, because one master's disk is a supported location.
+func storeProblems(h blobstore.StoreHealth) (all []ClusterProblem) {
+	for _, p := range h.Problems {
+		title := strings.ToUpper(p.Title[:1]) + p.Title[1:]
+		one := ClusterProblem{Severity: severityWarning, Subject: "cluster", Title: title, Detail: p.Detail}
+		if p.Kind == blobstore.ProblemOutage {
+			one.Severity, one.At = severityError, h.Since
+		}
+		if p.Kind != blobstore.ProblemFailover {
+			all = append(all, one)
+		}
+	}
+	return all
 }
 
 func (x *index) clusterProblems(now time.Time) (all []ClusterProblem) {

@@ -26,6 +26,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/task"
 )
@@ -54,6 +55,7 @@ type Service struct {
 	used    time.Time  // when the last query arrived
 
 	servers  cache[struct{}, []ops.Server]
+	store    cache[struct{}, blobstore.StoreHealth]
 	elements cache[task.ID, []Bar]
 	failures cache[task.ID, arrayFailures]
 	steps    cache[task.ID, []StepRow]

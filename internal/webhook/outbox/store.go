@@ -147,6 +147,21 @@ func (st Store) Deliveries(ctx context.Context, q Query) (all []Status, err erro
 	return all, err
 }
 
+// RecentFailures returns the newest failed delivery and the newest pending delivery whose last
+// attempt failed within a day.
+func (st Store) RecentFailures(ctx context.Context) (failures []Status, err error) {
+	for _, state := range []webhook.State{webhook.Failed, webhook.Pending} {
+		found, err := st.Deliveries(ctx, Query{State: state})
+		if err != nil {
+			return failures, err
+		}
+		if i := slices.IndexFunc(found, func(s Status) bool { return s.Error != "" && time.Since(s.Last) < 24*time.Hour }); i >= 0 {
+			failures = append(failures, found[i])
+		}
+	}
+	return failures, nil
+}
+
 // Retry makes a task's pending or failed delivery due immediately, with a full set of retries.
 func (st Store) Retry(ctx context.Context, task string) error {
 	sent := false

@@ -141,7 +141,7 @@ func MasterConfig(c *cli.Context) (master.Config, error) {
 		return cfg, err
 	}
 	cfg.KeyFile, _ = connect.KeyFile(c)
-	cfg.CertFile = cmdline.Global(c, "tls-cert")
+	cfg.CertFile, cfg.APICertFile = cmdline.Global(c, "tls-cert"), c.String("api-cert")
 	cfg.Coordinator, err = connect.Config(c, cfg.Log)
 	return cfg, err
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -20,6 +21,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/doctor"
+	"github.com/mwqueue/mw/internal/api"
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
 )
@@ -61,32 +63,58 @@ func runDoctor(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(c.Context, doctorTimeout)
-	defer cancel()
-	cfg, err := doctorConfig(ctx, c)
-	if err != nil {
+	report, at, err := diagnose(c)
+	if err = cmp.Or(context.Cause(c.Context), err); err != nil {
 		return err
 	}
-	facts := doctor.Look(ctx, cfg)
-	if c.Context.Err() != nil {
-		return context.Cause(c.Context)
-	}
-	report := doctor.Examine(facts)
 	report.Findings = slices.DeleteFunc(report.Findings, func(f doctor.Finding) bool { return slices.Contains(ignored, f.Check) })
 	for i, f := range report.Findings {
 		// A finding may end with a wrapped error, so clean up its text like an error's.
 		report.Findings[i].Text = cmdline.ErrorText(errors.New(f.Text))
 	}
-	if err := printDoctor(c, report); err != nil {
+	if err := printDoctor(c, report, at); err != nil {
 		return err
 	}
 	switch {
-	case facts.Queue == nil:
+	case !hasReadQueue(report):
 		return cmdline.Exit(cmdline.ExitNoServer)
 	case len(report.Findings) > 0:
 		return cmdline.Exit(1)
 	}
 	return nil
+}
+
+// diagnose runs the checks, and returns the address that it used. It prefers a direct connection, which
+// allows more checks. A user who has only a token gets the checks that a master runs.
+func diagnose(c *cli.Context) (report doctor.Report, at string, err error) {
+	if cmdline.GlobalContext(c, "url") == nil {
+		ctx, cancel := context.WithTimeout(c.Context, doctorTimeout)
+		defer cancel()
+		cfg, err := doctorConfig(ctx, c)
+		if err != nil {
+			return report, "", err
+		}
+		report, at = doctor.Examine(doctor.Look(ctx, cfg)), connect.Servers(c)
+		if hasReadQueue(report) || cfg.Access || cfg.AccessErr != nil || os.Getenv("MW_SERVERS") != "" {
+			return report, at, nil
+		}
+	}
+	login, err := connect.SelectedLogin(c)
+	if err != nil || login.URL == "" {
+		return report, at, err
+	}
+	client, _, err := connect.OpenAPI(c, login)
+	if err != nil {
+		return report, "", err
+	}
+	defer client.Close()
+	diagnosis, err := client.Diagnose(c.Context)
+	return doctor.Report(diagnosis), login.URL, err
+}
+
+// hasReadQueue reports whether the queue was readable. The check of the master needs nothing else.
+func hasReadQueue(r doctor.Report) bool {
+	return !slices.ContainsFunc(r.Unknown, func(c doctor.Check) bool { return c.Name == "master" })
 }
 
 // doctorConfig collects the doctor's inputs. It queries the servers only if the access file is
@@ -159,18 +187,11 @@ func queryServersForDoctor(ctx context.Context, cfg coordinator.Config) []doctor
 	return servers
 }
 
-// reportJSON is the JSON form of a report. Do not rename or remove fields that have been released.
-type reportJSON struct {
-	Findings []doctor.Finding `json:"findings"`
-	Good     []doctor.Check   `json:"good"`    // the checks that passed
-	Unknown  []doctor.Check   `json:"unknown"` // the checks that could not run
-}
-
-func printDoctor(c *cli.Context, r doctor.Report) error {
+func printDoctor(c *cli.Context, r doctor.Report, at string) error {
 	out := c.App.Writer
 	switch cmdline.Global(c, "output") {
 	case "json":
-		return cmdline.WriteJSON(out, reportJSON{append([]doctor.Finding{}, r.Findings...), append([]doctor.Check{}, r.Good...), append([]doctor.Check{}, r.Unknown...)})
+		return cmdline.WriteJSON(out, api.NewDiagnosis(r))
 	case "jsonl":
 		enc := json.NewEncoder(out)
 		for _, f := range r.Findings {
@@ -185,7 +206,7 @@ func printDoctor(c *cli.Context, r doctor.Report) error {
 		}
 		return nil
 	}
-	_, err := fmt.Fprintf(out, "%s%s\n", reportText(r, c.Bool("verbose"), console.Width(out)), summaryText(r, connect.Servers(c)))
+	_, err := fmt.Fprintf(out, "%s%s\n", reportText(r, c.Bool("verbose"), console.Width(out)), summaryText(r, at))
 	return err
 }
 

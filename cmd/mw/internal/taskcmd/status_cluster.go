@@ -68,6 +68,9 @@ func showCluster(c *cli.Context, client ops.Queue) error {
 	if b.MinElements > 0 {
 		field("arrays", fmt.Sprintf("at least %d elements left", b.MinElements))
 	}
+	if h := s.Store; h != nil {
+		field("store", strings.TrimSuffix(fmt.Sprintf("%s %s; %s", h.URL, h.State, h.PendingText()), "; "))
+	}
 	for _, text := range s.Warnings {
 		field("warning", text)
 	}

@@ -1,10 +1,31 @@
-// The masters and the coordination servers, with their roles.
+// The masters, the coordination servers and the blob store.
 import {html} from '../lib/html.js';
 import {session} from '../lib/api.js';
-import {Card, Header, Notice, Pending, State, Table, Time} from '../lib/components.js';
+import {Card, Header, Notice, Pending, State, Table, Time, WorkerLink} from '../lib/components.js';
 import {bytes, count} from '../lib/format.js';
 import {useGet} from '../lib/poll.js';
 import {href} from '../lib/router.js';
+
+const sentence = text => text[0].toUpperCase() + text.slice(1);
+const storeTone = state => ({ok: 'done', unknown: 'waiting'})[state] ?? 'failed';
+
+function BlobStore() {
+  const poll = useGet('store/health', {}, 3000), {data} = poll;
+  if (!data) return poll.error && html`<${Pending} poll=${poll} />`;
+  return data.url && html`<>
+    ${data.problems?.map(p => html`<${Notice} tone=${p.kind === 'outage' ? 'failed' : 'warning'} title=${sentence(p.title)}>
+      <div>${p.detail}</div><div>${sentence(p.remedy)}.</div>
+    <//>`)}
+    <${Card} id="store" title="Blob store"><${Table} label="Blob store" rows=${[data]} columns=${[
+      ['Location', s => s.url, 'grow mono'], ['State', s => html`<${State} state=${s.state} tone=${storeTone(s.state)} />`],
+      ['Used', s => bytes(s.used), 'number'], ['Budget', s => s.budget > 0 ? bytes(s.budget) : 'none', 'number optional'],
+    ]} /><//>
+    ${data.pending && html`<${Card} id="uploads" title="Pending uploads"><${Table} label="Pending uploads" rows=${data.pending} columns=${[
+      ['Worker', w => html`<div class="title"><${WorkerLink} instance=${w.worker} /><span class="error">${w.error}</span></div>`, 'grow'],
+      ['Blobs', w => count(w.blobs), 'number'], ['Size', w => bytes(w.bytes), 'number'],
+    ]} /><//>`}
+  <//>`;
+}
 
 export function Cluster() {
   const masters = useGet('cluster/masters'), servers = useGet('cluster/servers', {}, 3000), number = text => text && count(Number(text));
@@ -22,5 +43,6 @@ export function Cluster() {
       has('behind') && ['Lag', s => s.behind, 'number'], has('sessions') && ['Sessions', s => number(s.sessions), 'number optional'], ['Znodes', s => number(s.znodes), 'number'],
       has('bytes') && ['Data', s => s.bytes && bytes(Number(s.bytes)), 'number optional'], ['Version', s => s.version?.split(',')[0], 'optional clip'],
     ]} />`}<//>
+    <${BlobStore} />
   <//>`;
 }

@@ -1,0 +1,18 @@
+package client
+
+import (
+	"context"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/blobstore"
+)
+
+// StoreHealth implements [ops.Blobs].
+func (c *Client) StoreHealth(ctx context.Context) (blobstore.StoreHealth, error) {
+	return call(ctx, c, api.GetStoreHealth, api.None{})
+}
+
+// Diagnose runs the checks of "mw doctor" on the master.
+func (c *Client) Diagnose(ctx context.Context) (api.Diagnosis, error) {
+	return call(ctx, c, api.Diagnose, api.None{})
+}

@@ -1,0 +1,35 @@
+package api
+
+import (
+	"github.com/mwqueue/mw/doctor"
+	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/blobstore"
+)
+
+// The routes for diagnostics.
+var (
+	Diagnose = Call[None, Diagnosis]{
+		Name: "diagnose", Method: "GET", Path: "/v1/cluster/diagnosis", Role: auth.Viewer,
+		Summary: "Run the checks of mw doctor on the master",
+	}
+	GetStoreHealth = Call[None, blobstore.StoreHealth]{
+		Name: "getStoreHealth", Method: "GET", Path: "/v1/store/health", Role: auth.Viewer,
+		Summary: "Get the blob store's state, last error and pending uploads",
+	}
+)
+
+// A Diagnosis is the JSON form of a [doctor.Report], which "mw doctor -o json" also prints.
+type Diagnosis struct {
+	Findings []doctor.Finding `json:"findings" doc:"The most urgent first."`
+	Good     []doctor.Check   `json:"good" doc:"The checks that passed."`
+	Unknown  []doctor.Check   `json:"unknown" doc:"The checks that could not run, or that need another role."`
+}
+
+// NewDiagnosis converts a report. No field of the result is nil.
+func NewDiagnosis(r doctor.Report) Diagnosis {
+	return Diagnosis{
+		Findings: append([]doctor.Finding{}, r.Findings...),
+		Good:     append([]doctor.Check{}, r.Good...),
+		Unknown:  append([]doctor.Check{}, r.Unknown...),
+	}
+}
