@@ -18,8 +18,13 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/autoscale"
 	"github.com/mwqueue/mw/internal/backlog"
+	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/hookhealth"
+	"github.com/mwqueue/mw/internal/lease"
+	"github.com/mwqueue/mw/internal/webhook/outbox"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -158,6 +163,19 @@ var problemCases = []problemCase{
 	{"hooks", func(f *Facts) {
 		f.Queue.Recent = []submit.Task{{ID: "task-0000000007", State: "dead", Ended: noon, Spec: task.Spec{HookOf: "task-0000000006"}}}
 	}, "hook 7 did not succeed: its state is dead"},
+	{"store", storeProblem(blobstore.ProblemOutage), "title: detail"},
+	{"uploads", storeProblem(blobstore.ProblemUploads), "title: detail"},
+	{"space", storeProblem(blobstore.ProblemSpace), "title: detail"},
+	{"failover", storeProblem(blobstore.ProblemFailover), "title: detail"},
+	{"garbage", storeProblem(blobstore.ProblemCollection), "title: detail"},
+	{"pools", func(f *Facts) { f.Queue.pools = []autoscale.Status{{Pool: "gpu"}} }, "pool gpu has died"},
+	{"pools", func(f *Facts) { f.Queue.pools = []autoscale.Status{{Active: true, Error: "no sbatch"}} }, "workers: no sbatch"},
+	{"webhooks", func(f *Facts) { f.Queue.undelivered = []outbox.Status{{Error: "status 500"}} }, "not delivered: status 500"},
+	{"secrets", func(f *Facts) { f.Queue.missingSecrets = []secretUse{{"task 7", "", "DB"}} }, "task 7 needs the secret DB"},
+	{"expiry", func(f *Facts) { f.Queue.Master.APICertificate = &machine.KeyFile{Expires: noon} }, "HTTP API.* has expired"},
+	{"tokens", func(f *Facts) {
+		f.Queue.tokens = []auth.Token{{Name: "ci", Role: auth.User, Created: noon.Add(-50 * week), Expires: noon.Add(week)}}
+	}, "the user token ci expires in 7 days"},
 	{"paused", func(f *Facts) { f.Queue.Queues[0].Paused = true }, "queue default has been paused for 4 days, and 3 tasks are waiting"},
 	{"drained", func(f *Facts) {
 		f.Queue.Workers[0].Drained, f.Queue.Workers[0].DrainedSince = true, noon.Add(-30*time.Hour)
@@ -165,6 +183,37 @@ var problemCases = []problemCase{
 	{"schedules", func(f *Facts) {
 		f.Queue.Schedules = []submit.Schedule{{Name: "nightly", Err: errors.New("no such zone")}}
 	}, "nightly cannot submit tasks: no such zone"},
+}
+
+func storeProblem(kind string) func(*Facts) {
+	return func(f *Facts) {
+		f.Queue.store.Problems = []blobstore.StoreProblem{{Kind: kind, Title: "title", Detail: "detail", Remedy: "remedy"}}
+	}
+}
+
+func TestNoFalseAlarms(t *testing.T) {
+	for name, apply := range map[string]func(*Queue){
+		"a remote worker": func(q *Queue) {
+			w := &q.Workers[0]
+			w.Knows, w.Enforces, w.Answer = []string{lease.Remote}, nil, submit.Answer{Err: errors.New("no address")}
+			q.Recent = []submit.Task{{Spec: task.Spec{Needs: task.Amounts{task.Memory: 1}}}}
+		},
+		"a pool that has scaled to zero": func(q *Queue) { q.Workers, q.pools = nil, []autoscale.Status{{Active: true}} },
+		"permanent and short-lived tokens": func(q *Queue) {
+			q.tokens = []auth.Token{{Created: noon}, {Created: noon.Add(-time.Hour), Expires: noon}}
+		},
+		"a faulty handler that only one worker has": func(q *Queue) {
+			q.Recent = slices.Repeat([]submit.Task{
+				{Worker: q.Workers[0].Instance, State: "failed", Ended: noon, Spec: task.Spec{Handler: "resize"}},
+				{Worker: q.Workers[1].Instance, State: "done", Ended: noon},
+			}, 10)
+		},
+	} {
+		f := healthyFacts()
+		if apply(f.Queue); len(Examine(*f).Findings) > 0 {
+			t.Errorf("%s: found %+v", name, Examine(*f).Findings)
+		}
+	}
 }
 
 func TestEveryProblemIsReported(t *testing.T) {

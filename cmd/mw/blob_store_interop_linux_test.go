@@ -22,7 +22,7 @@ func TestInteropBlobStore(t *testing.T) {
 	}
 	reference.Install(t, "/usr/sbin/tc", "iproute2")
 	reference.Install(t, "/usr/bin/time", "time")
-	env, timeout := append(os.Environ(), "RCLONE="+testenv.Rclone(t)), "240"
+	env, timeout := append(os.Environ(), "WEED="+testenv.SeaweedFS(t)), "240"
 	scenarios := []string{"convert", "large_input", "shared_input", "kills"}
 	if *fullBlobs {
 		scenarios = append(scenarios, "time_limit")

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,7 +17,6 @@ import (
 
 	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/testenv"
-	"github.com/mwqueue/mw/mwtest"
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 
@@ -43,45 +41,29 @@ func TestMetadataServiceIsOffInTests(t *testing.T) {
 	}
 }
 
-// serve starts rclone's S3 server on a directory, and returns a function that kills it.
-func serve(t *testing.T, dir, addr string) (kill func()) {
-	cmd := exec.Command(testenv.Rclone(t), "serve", "s3", "--config", os.DevNull, "--addr", addr, "--auth-key", "test,password", dir)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	kill = func() { _, _ = cmd.Process.Kill(), cmd.Wait() }
-	t.Cleanup(kill)
-	return kill
-}
-
 func TestInteropS3(t *testing.T) {
 	reference.Interop(t)
-	ctx, dir := t.Context(), t.TempDir()
+	ctx, endpoint := t.Context(), startFaultyProxy(t, startSeaweedFS(t))
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	addr, err := mwtest.HoldAddress()
-	check(err)
-	defer addr.Release()
-	check(os.MkdirAll(filepath.Join(dir, "bucket/mw/many"), 0o755))
-	const many = 1001 // a listing has pages of 1,000 objects
-	for i := range many {
-		check(os.WriteFile(filepath.Join(dir, "bucket/mw/many", fmt.Sprint(i)), nil, 0o644))
-	}
-	kill := serve(t, dir, addr.String())
 	open := func(location string) blob.Store {
-		b, err := Open(location, "http://"+addr.String(), "")
+		b, err := Open(location, endpoint, "")
 		check(err)
 		return blob.Store{Backend: b, Patience: time.Minute}
 	}
 	t.Setenv("AWS_ACCESS_KEY_ID", "test")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "password")
 	store := open("s3://bucket/mw")
+	const many = 1001 // a listing has pages of 1,000 objects
+	for i := range many {
+		check(store.Put(ctx, fmt.Sprintf("many/%d.%s", i, blob.Sum(nil)), blob.Bytes(nil)))
+	}
 
-	large := bytes.Repeat([]byte("0123456789"), 3<<20)
+	large := bytes.Repeat([]byte("0123456789a"), maxSinglePut/10)
 	for _, data := range [][]byte{nil, []byte("hello"), large} {
 		key := blob.Key("tasks/1", blob.Sum(data))
 		if _, err := store.Open(ctx, key); !errors.Is(err, blob.ErrNotFound) {
@@ -118,34 +100,31 @@ func TestInteropS3(t *testing.T) {
 		t.Errorf("after a delete and a refused upload: has = %v, %v", has, err)
 	}
 
-	// A download continues after a crash of the server.
-	r, err := store.Open(ctx, largeKey)
+	// A failed upload leaves neither parts nor damage to the existing object.
+	if err := store.Backend.Put(ctx, largeKey, int64(len(large)), bytes.NewReader(large[1:])); err == nil {
+		t.Error("a truncated upload succeeded")
+	}
+	left, err := store.Backend.(*bucket).client.Load().ListMultipartUploads(ctx, "bucket", "", "", "", "", 10)
+	if err != nil || len(left.Uploads) > 0 {
+		t.Errorf("unfinished uploads: %v, %v", left.Uploads, err)
+	}
+	r, err := store.OpenRange(ctx, largeKey, minPartSize-50, 100)
 	check(err)
 	defer r.Close()
-	_, err = io.CopyN(io.Discard, r, 1000)
-	check(err)
-	kill()
-	if _, err := (blob.Store{Backend: store.Backend}).Has(ctx, hello); !errors.Is(err, blob.ErrUnavailable) {
-		t.Errorf("without a server: got %v, want ErrUnavailable", err)
-	}
-	serve(t, dir, addr.String())
-	if rest, err := io.ReadAll(r); err != nil || !bytes.Equal(rest, large[1000:]) {
-		t.Errorf("resume a download: got %d bytes and %v", len(rest), err)
+	if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, large[minPartSize-50:][:100]) {
+		t.Errorf("read a range across two parts: got %q and %v", got, err)
 	}
 
-	// Errors of the configuration are not retried, and do not look like a missing blob.
-	wantPermanent := func(what string, store blob.Store) {
-		t.Helper()
-		err := store.Backend.Put(ctx, blob.Marker, 0, strings.NewReader(""))
-		if t.Logf("%s: %v", what, err); err == nil || errors.Is(err, blob.ErrUnavailable) || errors.Is(err, blob.ErrNotFound) {
-			t.Errorf("%s: got %v, want a permanent error", what, err)
+	if _, err := open("s3://missing/mw").Backend.Get(ctx, hello, 0); !errors.Is(err, blob.ErrStoreMissing) {
+		t.Errorf("missing bucket: got %v, want ErrStoreMissing", err)
+	}
+	for key, want := range map[string]string{"reader": "AccessDenied", "unknown": "InvalidAccessKeyId"} {
+		t.Setenv("AWS_ACCESS_KEY_ID", key)
+		err := open("s3://bucket/mw").Put(ctx, hello, blob.Bytes([]byte("hello")))
+		if !errors.Is(err, blob.ErrDenied) || !strings.Contains(err.Error(), want) {
+			t.Errorf("upload as %s: got %v, want %s", key, err, want)
 		}
 	}
-	_, err = store.Has(ctx, hello) // waits for the server
-	check(err)
-	wantPermanent("missing bucket", open("s3://missing/mw"))
-	t.Setenv("AWS_SECRET_ACCESS_KEY", "wrong")
-	wantPermanent("wrong key", open("s3://bucket/mw"))
 
 	file := filepath.Join(t.TempDir(), "credentials")
 	check(os.WriteFile(file, []byte("[lab]\naws_access_key_id = test\naws_secret_access_key = password\n"), 0o600))

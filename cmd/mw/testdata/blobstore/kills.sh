@@ -10,13 +10,6 @@ throttle() { # MACHINE sent|received
 	link=($1 $2 $($2 $1))
 }
 
-# When an upload breaks off, rclone deletes the object, even if a later upload has written it. Amazon's
-# S3 does not. So a killed uploader restarts only after rclone has handled the end of its connections.
-uploads_have_ended() { # MACHINE
-	local address=$(ip -n $1 -4 -o addr show eth0 | grep -o '10\.0\.0\.[0-9]*')
-	[ -z "$(ss -N m -Htn dst $address; ss -N s3 -Htn dst $address; ss -N s3 -Htn state close-wait)" ]
-}
-
 interrupt() {
 	local machine=${link[0]} direction=${link[1]} start=${link[2]}
 	await '[ $(($($direction $machine) - start)) -gt 150000 ]'
@@ -26,7 +19,6 @@ interrupt() {
 	esac
 	[ $(($($direction $machine) - start)) -lt $size ] || fail 'the transfer finished before the kill'
 	if [ $direction = sent ]; then tc -n $machine qdisc del dev eth0 root; else tc qdisc del dev to-$machine root; fi
-	case $BACKEND:$victim in s3:m | s3:w1 | s3:me) await "uploads_have_ended $victim" ;; esac
 	start $victim
 }
 

@@ -9,7 +9,7 @@ trap 'status=$?; [ $status = 0 ] || tail -n 15 *.log' EXIT
 
 mount -t tmpfs -o mode=755 none /run
 mkdir /run/netns /run/bin /run/pid
-for program in "$(command -v mw)" "$RCLONE"; do
+for program in "$(command -v mw)" "$WEED"; do
 	touch "/run/bin/${program##*/}"
 	mount --bind "$program" "/run/bin/${program##*/}"
 done
@@ -57,7 +57,12 @@ keys='env AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY=password'
 start() {
 	case $1 in
 	zk) spawn zk 'mw server' ;;
-	s3) spawn s3 'rclone serve s3 --addr 10.0.0.2:9000 --auth-key test,password .' ;;
+	s3)
+		rm -rf s3/m9333 # with the state of its last election, SeaweedFS needs 15 seconds to restart
+		spawn s3 "$keys weed server -dir . -ip 127.0.0.1 -master.telemetry=false -master.peers none \
+			-master.volumeSizeLimitMB 1024 -volume.max 30 -volume.minFreeSpace 100MiB \
+			-s3 -s3.ip.bind 10.0.0.2 -s3.port 9000 -s3.port.iceberg 0"
+		;;
 	m) spawn m "$keys mw master --api-listen 10.0.0.3:7181" ;;
 	w1) spawn w1 "$keys mw worker --name w1 --label is=w1 --slots 4" ;;
 	w2) spawn w2 'mw worker --name w2 --label is=w2 --slots 4' ;;
@@ -76,8 +81,7 @@ for name in zk m w1 w2 me; do mv me/$name.access $name/.config/mw/access; done
 location=/mnt/blobs
 if [ $BACKEND = s3 ]; then
 	location='--endpoint http://10.0.0.2:9000 s3://bucket/mw'
-	mkdir s3/bucket
-	start s3
+	start s3 # SeaweedFS creates the bucket at the first upload
 	await 'on m ": 2> /dev/null > /dev/tcp/10.0.0.2/9000" 2> /dev/null'
 fi
 for name in zk m w1 w2; do start $name; done
