@@ -32,7 +32,7 @@ var directScripts = map[string]string{
 	"chroot": connects, "lock": connects, "no_server": connects, "zk": connects,
 	"owners": "it tests claimed owners and tasks without an owner, which only direct clients have",
 	"help":   noQueue, "install": noQueue, "pid1": noQueue, "startup_allocations": noQueue, "usage": noQueue,
-	"api": usesAPI, "remote_worker": usesAPI, "secrets": usesAPI,
+	"api": usesAPI, "remote_worker": usesAPI, "secrets": usesAPI, "store_health": usesAPI,
 }
 
 const (

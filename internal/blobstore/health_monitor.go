@@ -180,6 +180,9 @@ func (v *Service) probe(ctx context.Context, settings Settings, store *openStore
 		}
 		return probeRead(ctx, store)
 	})
+	if err == nil {
+		err = v.probeGeneration(ctx, store)
+	}
 	switch {
 	case errors.Is(err, blob.ErrStoreMissing), errors.Is(err, fs.ErrNotExist):
 		return probeResult{state: StateMissing, err: err}
@@ -227,12 +230,23 @@ func probeRead(ctx context.Context, store *openStore) error {
 	return err
 }
 
+// probeGeneration returns an error if the open store has become an outdated copy. An outage of
+// ZooKeeper is not an error of the store.
+func (v *Service) probeGeneration(ctx context.Context, store *openStore) error {
+	ctx, cancel := context.WithTimeout(ctx, probeDeadline/4)
+	defer cancel()
+	if err := checkCurrent(ctx, v.s, store.root, store.Backend); errors.Is(err, blob.ErrStoreMissing) {
+		return err
+	}
+	return nil
+}
+
 func missingMarker(root Location) error {
-	return blob.StoreMissing(fmt.Errorf("%s/%s does not exist", root.URL, blob.Marker))
+	return blob.StoreMissing(fmt.Errorf("%s/%s: %w", root.URL, blob.Marker, fs.ErrNotExist))
 }
 
 func (v *Service) open(ctx context.Context, root Location) (*openStore, error) {
-	backend, err := openBackend(ctx, root, false)
+	backend, err := openCurrent(ctx, v.s, root)
 	if err != nil {
 		return nil, err
 	}

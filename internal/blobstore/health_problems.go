@@ -3,6 +3,7 @@ package blobstore
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // The kinds of [StoreProblem].
@@ -62,8 +63,11 @@ func (h *StoreHealth) addRisks() {
 func (h *StoreHealth) addCollectionProblem(u Usage) {
 	switch {
 	case u.Suspended != "":
-		h.add(ProblemCollection, "the blob store's garbage is not collected", u.Suspended,
-			`run "mw store adopt", unless the original cluster still uses the store`)
+		reason, remedy := u.Suspended, `see "mw store"`
+		if i := strings.LastIndex(reason, "; "); i >= 0 {
+			reason, remedy = reason[:i], reason[i+2:]
+		}
+		h.add(ProblemCollection, "the blob store only grows", reason, remedy)
 	case u.Error != "" && !h.Unreadable():
 		h.add(ProblemCollection, "the blob store's last garbage collection failed", u.Error,
 			`remove the cause, then run "mw store gc"`)

@@ -85,4 +85,3 @@ func (v *Service) Run(ctx context.Context, at task.Direct) {
 		}
 	}
 }
-

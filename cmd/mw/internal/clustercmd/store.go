@@ -26,7 +26,7 @@ func StoreCommand() *cli.Command {
 results and files (artifacts). With a store, workers need no shared file system,
 and artifacts outlive their workers. "mw dev" has a store by default.
 
-Without a subcommand, mw store prints the location, the budget, and the usage at
+Without a subcommand, mw store prints the location, state, budget, and usage at
 the last garbage collection. Masters collect garbage every 10 minutes.
 
 Examples:
@@ -48,7 +48,7 @@ A location is refused if the cluster's store is missing from it.`,
 					&cli.StringFlag{Name: "budget", Usage: "accept no more blobs once the store holds `SIZE`, such as 500G; 0 means no limit", DefaultText: "100G"},
 					&cli.BoolFlag{Name: "new", Usage: "create an empty store in place of a store that is lost"},
 					&cli.StringFlag{Name: "endpoint", Usage: "use the S3 server at `URL`", DefaultText: "$AWS_ENDPOINT_URL, or Amazon S3"},
-					&cli.StringFlag{Name: "region", Usage: "use the S3 region `NAME`", DefaultText: "the bucket's region"},
+					&cli.StringFlag{Name: "region", Usage: "use the S3 region `NAME`", DefaultText: "$AWS_REGION, or the bucket's region"},
 				}, cmdline.GlobalFlags()...),
 				Action: setStore,
 			},
@@ -62,7 +62,7 @@ A location is refused if the cluster's store is missing from it.`,
 						return err
 					}
 					console.Notef("freed %s", console.FormatBytes(info.Freed))
-					return printStore(c, info)
+					return printStore(c, client, info)
 				}),
 			},
 			storeVerifyCommand(),
@@ -84,7 +84,7 @@ A location is refused if the cluster's store is missing from it.`,
 			if info.URL == "" {
 				console.Notef("%v", blobstore.ErrNoStore)
 			}
-			return printStore(c, info)
+			return printStore(c, client, info)
 		}),
 	}
 }
@@ -149,37 +149,33 @@ func changeStore(c *cli.Context, client ops.Queue, change blobstore.Change) erro
 	if before.URL != "" && (before.URL != info.URL || before.ID != info.ID) {
 		console.Notef("the existing blobs were not moved or deleted; they are in %s/%s", before.URL, before.ID)
 	}
-	return printStore(c, info)
+	return printStore(c, client, info)
 }
 
-func printStore(c *cli.Context, info ops.StoreInfo) error {
+func printStore(c *cli.Context, client ops.Queue, info ops.StoreInfo) error {
 	var rows []ops.StoreInfo
+	var health blobstore.StoreHealth
 	if info.URL != "" {
-		rows = append(rows, info)
-	}
-	if info.Error != "" {
-		console.Notef("the last garbage collection failed: %s", info.Error)
-	}
-	if info.Suspended != "" {
-		console.Notef("%s", info.Suspended)
+		rows, health = append(rows, info), reportHealth(c, client, info)
 	}
 	if info.Unknown > 0 {
 		console.Notef("the cluster has no record of %s of blobs; they are deleted 7 days after they were found", console.FormatBytes(info.Unknown))
 	}
 	return cmdline.Listing[ops.StoreInfo]{
 		Rows:   rows,
-		Header: []string{"LOCATION", "BUDGET", "USED", "BLOBS", "MEASURED"},
+		Header: []string{"LOCATION", "BUDGET", "USED", "BLOBS", "MEASURED", "STATE"},
 		Cells: func(s ops.StoreInfo) []string {
 			budget := "none"
 			if s.Budget > 0 {
 				budget = console.FormatBytes(s.Budget)
 			}
 			if s.Measured.IsZero() {
-				return []string{s.URL, budget, "?", "?", "never"}
+				return []string{s.URL, budget, "?", "?", "never", health.State}
 			}
-			return []string{s.URL, budget, console.FormatBytes(s.Bytes), strconv.FormatInt(s.Blobs, 10), console.FormatAge(s.Measured, time.Now()) + " ago"}
+			age := console.FormatAge(s.Measured, time.Now()) + " ago"
+			return []string{s.URL, budget, console.FormatBytes(s.Bytes), strconv.FormatInt(s.Blobs, 10), age, health.State}
 		},
 		ID:   func(s ops.StoreInfo) string { return s.URL },
-		JSON: func(s ops.StoreInfo) any { return s },
+		JSON: func(s ops.StoreInfo) any { return storeJSON{s, health} },
 	}.Print(c)
 }

@@ -20,7 +20,7 @@ type storeJSON struct {
 const firstProbeWait = 2 * time.Second
 
 // reportHealth reads the store's health, and prints its problems and pending uploads to stderr.
-func reportHealth(c *cli.Context, client ops.Queue) blobstore.StoreHealth {
+func reportHealth(c *cli.Context, client ops.Queue, info ops.StoreInfo) blobstore.StoreHealth {
 	h, err := client.StoreHealth(c.Context)
 	for until := time.Now().Add(firstProbeWait); err == nil && h.State == blobstore.StateUnknown && time.Now().Before(until); {
 		if err = ctxtime.Sleep(c.Context, 25*time.Millisecond); err == nil {
@@ -29,6 +29,9 @@ func reportHealth(c *cli.Context, client ops.Queue) blobstore.StoreHealth {
 	}
 	if err != nil { // for example, the API of version 1.1.0 lacks the route
 		console.Notef("cannot read the state of the store: %v", err)
+		if info.Error != "" {
+			console.Notef("the last garbage collection failed: %s", info.Error)
+		}
 		return blobstore.StoreHealth{State: blobstore.StateUnknown}
 	}
 	for _, p := range h.Problems {

@@ -64,7 +64,7 @@ it after you have restored the store's directory from a backup.`,
 			if err != nil {
 				return err
 			}
-			return printStore(c, info)
+			return printStore(c, client, info)
 		}),
 	}
 }

@@ -1,0 +1,63 @@
+package server
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/mwqueue/mw/internal/blob"
+	"github.com/mwqueue/mw/internal/blob/s3"
+	"github.com/mwqueue/mw/internal/blob/s3/s3test"
+	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/task"
+)
+
+// newS3Fixture returns a cluster with an S3 store. Only the master has the access key "master". The
+// test must not be parallel.
+func newS3Fixture(t *testing.T) (*fixture, *s3test.Server) {
+	bucket := s3test.New()
+	var key atomic.Value
+	key.Store("master")
+	blobstore.OpenS3 = func(location, _, _ string) (blob.Backend, error) {
+		value := credentials.Value{AccessKeyID: key.Load().(string), SecretAccessKey: "secret"}
+		return s3.New(s3.Config{
+			Location: location, Endpoint: "http://localhost", Transport: bucket, Credentials: &credentials.Static{Value: value},
+		})
+	}
+	t.Cleanup(func() { blobstore.OpenS3 = nil })
+	f := newFixture(t)
+	admin := f.client("admin")
+	must(admin.ConfigureStore(t.Context(), blobstore.Change{Location: &blobstore.Location{URL: "s3://bucket"}}))
+	for poll := time.Tick(5 * time.Millisecond); must(admin.StoreHealth(t.Context())).State == blobstore.StateUnknown; {
+		<-poll
+	}
+	key.Store("other")
+	return f, bucket
+}
+
+func TestReadOnlyCredentialsGoThroughMaster(t *testing.T) {
+	f, bucket := newS3Fixture(t)
+	var denied atomic.Int32
+	bucket.Inject(func(r s3test.Request) s3test.Fault {
+		if r.Method != "PUT" || r.AccessKey == "master" {
+			return s3test.None
+		}
+		denied.Add(1)
+		return s3test.Denied
+	})
+	alice, ctx := f.client("alice"), t.Context()
+	for _, text := range []string{"first", "second"} {
+		must(0, alice.PutInput(ctx, blob.Sum([]byte(text)), blob.Bytes([]byte(text))))
+		r := must(alice.Wait(ctx, must(alice.Submit(ctx, task.Spec{Shell: "seq 1000"}))))
+		a := r.Last.Artifacts
+		if keys := strings.Join(bucket.Keys(), " "); a.Stdout == "" || !strings.Contains(keys, blobstore.ArtifactKey(a, a.Stdout)) {
+			t.Errorf("the store lacks the output %+v: %s", a, keys)
+		}
+	}
+	if denied.Load() != 2 {
+		t.Errorf("%d uploads were denied, want one of the API and one of the worker", denied.Load())
+	}
+}
