@@ -43,6 +43,7 @@ type monitor struct {
 
 	root     Location
 	due      time.Time        // of the next probe
+	probed   time.Time        // when the last probe ended
 	inFlight chan probeResult // of a probe that has not returned; a system call on a dead mount can block forever
 }
 
@@ -71,7 +72,10 @@ func (m *monitor) step(ctx context.Context, settings Settings) time.Duration {
 	if settings.URL == "" {
 		return 0
 	}
-	if wait := time.Until(m.due); wait > 0 && m.record.Access.State == StateOK && m.v.store.Load().refusal() == nil {
+	if settings.Requested.URL != "" && m.record.Access.State == StateUnavailable {
+		return time.Second // a slow probe must not delay the move to another location
+	}
+	if wait := time.Until(m.due); wait > 0 && m.record.Access.State == StateOK {
 		return wait
 	}
 	result, pause := m.awaitProbe(ctx, settings), probeInterval
@@ -84,8 +88,15 @@ func (m *monitor) step(ctx context.Context, settings Settings) time.Duration {
 	if !m.publish(ctx) {
 		pause = time.Second
 	}
-	m.due = time.Now().Add(pause)
+	m.probed, m.due = time.Now(), time.Now().Add(pause)
 	return pause
+}
+
+// hurry brings the next probe forward after a client's request has failed. It returns false if the
+// store is already known to be failing.
+func (m *monitor) hurry() bool {
+	m.due = m.probed.Add(time.Second)
+	return m.record.Access.State == StateOK
 }
 
 func (m *monitor) awaitProbe(ctx context.Context, settings Settings) probeResult {
@@ -254,15 +265,15 @@ func (v *Service) open(ctx context.Context, root Location) (*openStore, error) {
 	if err != nil {
 		return nil, err
 	}
-	served := &servedBackend{Backend: backend, refusing: v.refusing}
+	served := &servedBackend{Backend: backend, failures: v.failures}
 	handler := blob.Handler(served, func(given string) bool { return subtle.ConstantTimeCompare([]byte(given), key) == 1 })
 	return &openStore{Backend: backend, root: root, handler: handler, refusal: served.refusal}, nil
 }
 
-// A servedBackend remembers the last upload of a client that the store refused.
+// A servedBackend requests a probe when a client's request fails, and remembers the last refused upload.
 type servedBackend struct {
 	blob.Backend
-	refusing chan<- struct{}
+	failures chan<- struct{}
 	refused  atomic.Pointer[refusedUpload]
 }
 
@@ -277,13 +288,22 @@ func (b *servedBackend) Put(ctx context.Context, key string, size int64, r io.Re
 	if last := b.refused.Load(); err == nil && last != nil && size >= last.size {
 		b.refused.CompareAndSwap(last, nil)
 	}
-	if !errors.Is(err, blob.ErrFull) && !errors.Is(err, blob.ErrDenied) {
-		return err
+	if errors.Is(err, blob.ErrFull) || errors.Is(err, blob.ErrDenied) {
+		b.refused.Store(&refusedUpload{err, size, time.Now()})
 	}
-	isFirst := b.refusal() == nil
-	if b.refused.Store(&refusedUpload{err, size, time.Now()}); isFirst {
+	return b.observe(err)
+}
+
+// Size is the first request of every transfer.
+func (b *servedBackend) Size(ctx context.Context, key string) (int64, error) {
+	size, err := b.Backend.Size(ctx, key)
+	return size, b.observe(err)
+}
+
+func (b *servedBackend) observe(err error) error {
+	if err != nil && !errors.Is(err, blob.ErrNotFound) {
 		select {
-		case b.refusing <- struct{}{}:
+		case b.failures <- struct{}{}:
 		default:
 		}
 	}

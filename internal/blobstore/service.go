@@ -26,7 +26,7 @@ type Service struct {
 	store   atomic.Pointer[openStore] // nil if this master cannot access the store
 	collect chan struct{}             // capacity 1; requests a garbage collection
 
-	refusing chan struct{} // capacity 1; requests a probe after the store has refused an upload
+	failures chan struct{} // capacity 1; requests a probe after a client's request has failed
 }
 
 type openStore struct {
@@ -38,7 +38,7 @@ type openStore struct {
 
 // NewService returns a service that is not running yet.
 func NewService(s *coordinator.Session, log zerolog.Logger) *Service {
-	return &Service{s: s, log: log, collect: make(chan struct{}, 1), refusing: make(chan struct{}, 1)}
+	return &Service{s: s, log: log, collect: make(chan struct{}, 1), failures: make(chan struct{}, 1)}
 }
 
 // ServeHTTP serves the store below [blob.URLPrefix].
@@ -68,7 +68,10 @@ func (v *Service) Run(ctx context.Context, at task.Direct) {
 			}
 			settings = parseSettings(data.Bytes)
 		case <-retry:
-		case <-v.refusing:
+		case <-v.failures:
+			if !m.hurry() {
+				continue
+			}
 		}
 		retry = nil
 		if wait := m.step(ctx, settings); wait > 0 {

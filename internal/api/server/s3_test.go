@@ -4,7 +4,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
@@ -31,9 +30,7 @@ func newS3Fixture(t *testing.T) (*fixture, *s3test.Server) {
 	f := newFixture(t)
 	admin := f.client("admin")
 	must(admin.ConfigureStore(t.Context(), blobstore.Change{Location: &blobstore.Location{URL: "s3://bucket"}}))
-	for poll := time.Tick(5 * time.Millisecond); must(admin.StoreHealth(t.Context())).State == blobstore.StateUnknown; {
-		<-poll
-	}
+	f.await("the first probe", func() bool { return must(admin.StoreHealth(t.Context())).State == blobstore.StateOK })
 	key.Store("other")
 	return f, bucket
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/testenv"
@@ -59,9 +60,16 @@ func TestInteropS3(t *testing.T) {
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "password")
 	store := open("s3://bucket/mw")
 	const many = 1001 // a listing has pages of 1,000 objects
+	var uploads errgroup.Group
+	uploads.SetLimit(8)
 	for i := range many {
-		check(store.Put(ctx, fmt.Sprintf("many/%d.%s", i, blob.Sum(nil)), blob.Bytes(nil)))
+		uploads.Go(func() error {
+			return store.Do(ctx, func(ctx context.Context) error {
+				return store.Backend.Put(ctx, fmt.Sprint("many/", i), 0, strings.NewReader(""))
+			})
+		})
 	}
+	check(uploads.Wait())
 
 	large := bytes.Repeat([]byte("0123456789a"), maxSinglePut/10)
 	for _, data := range [][]byte{nil, []byte("hello"), large} {
