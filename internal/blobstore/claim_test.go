@@ -41,6 +41,8 @@ func TestCopyOfAClusterDeletesNothing(t *testing.T) {
 				NewMemory(t)
 				original := newSite(t, "s3://bucket")
 				old := Must(original.run("old", "old"))
+				original.masters[0]() // its exit renews the claim, which must happen before the copy
+				synctest.Wait()
 				other := openSite(t, original.disk)
 				if tt.restored {
 					other.markRestored()

@@ -40,6 +40,7 @@ type monitor struct {
 	v         *Service
 	record    serverRecord
 	published []byte
+	announced string // the Root with which the znode was created
 
 	root     Location
 	due      time.Time        // of the next probe
@@ -170,12 +171,18 @@ func (m *monitor) publish(ctx context.Context) bool {
 	if bytes.Equal(data, m.published) {
 		return true
 	}
-	_, err := m.v.s.Set(ctx, path, data, coordinator.AnyVersion)
+	ops := []coordinator.Op{coordinator.SetOp(path, data, coordinator.AnyVersion)}
+	if m.record.Root != m.announced { // other masters watch only the list of records; see keepClaim
+		ops = []coordinator.Op{
+			coordinator.DeleteOp(path, coordinator.AnyVersion), coordinator.CreateOp(path, data, coordinator.Ephemeral),
+		}
+	}
+	_, err := m.v.s.Multi(ctx, ops...)
 	if errors.Is(err, coordinator.ErrNoNode) {
 		_, err = m.v.s.Create(ctx, path, data, coordinator.Ephemeral)
 	}
-	if m.published = data; err != nil {
-		m.published = nil
+	if m.published = nil; err == nil {
+		m.published, m.announced = data, m.record.Root
 	}
 	return err == nil
 }
