@@ -150,11 +150,17 @@ func (c *Client) copyOutput(ctx context.Context, a task.Attempt, stream Stream, 
 		}
 		fromWorker = func() error { return output.ErrNoOutput }
 	}
-	r, err := c.store().Open(ctx, blobstore.ArtifactKey(a.Artifacts, ref))
+	skip, length := int64(0), ref.Size()
+	if to, ok := out.To.(interface{ Wanted() (first, end int64) }); ok && out.At() == 0 { // an HTTP range request
+		if first, end := to.Wanted(); first >= start {
+			out.From, skip, length = first, first-start, end-first
+		}
+	}
+	r, err := c.store().OpenRange(ctx, blobstore.ArtifactKey(a.Artifacts, ref), skip, length)
 	if err == nil {
 		defer r.Close()
 		out.Gone += max(0, start-out.At())
-		if _, err = io.CopyN(io.Discard, r, out.At()-start); err == nil {
+		if _, err = io.CopyN(io.Discard, r, out.At()-start-skip); err == nil {
 			_, err = io.Copy(out, r)
 		}
 	}
@@ -193,7 +199,11 @@ func explainSpooled(a task.Attempt, err error) error {
 func (c *Client) readStoredFiles(ctx context.Context, a task.Artifacts, m blob.Manifest, read func(File, io.Reader) error) error {
 	for _, e := range m {
 		content := blobstore.OpenLazily(ctx, c.store(), blobstore.ArtifactKey(a, e.Blob))
-		err := read(fileOf(e), io.LimitReader(content, e.Blob.Size()))
+		var r io.Reader = content
+		if e.Blob.Size() <= 0 { // an empty file, a link or a directory
+			r = io.LimitReader(content, 0)
+		}
+		err := read(fileOf(e), r)
 		if err := cmp.Or(err, content.Close()); err != nil {
 			return err
 		}

@@ -60,19 +60,26 @@ func LoadResult(ctx context.Context, store blob.Store, a task.Attempt) (task.Att
 
 // A LazyReader starts a download on its first read, so that unread blobs cost nothing.
 type LazyReader struct {
-	open func() (io.ReadCloser, error)
-	r    io.ReadCloser
-	err  error
+	open           func(offset, length int64) (io.ReadCloser, error)
+	offset, length int64
+
+	r   io.ReadCloser
+	err error
 }
 
 // OpenLazily returns a reader of a blob. The caller must close it.
 func OpenLazily(ctx context.Context, store blob.Store, key string) *LazyReader {
-	return &LazyReader{open: func() (io.ReadCloser, error) { return store.Open(ctx, key) }}
+	return &LazyReader{length: blob.RefOf(key).Size(), open: func(offset, length int64) (io.ReadCloser, error) {
+		return store.OpenRange(ctx, key, offset, length)
+	}}
 }
+
+// Select limits the download to a range. Call it before the first read. See [blob.Store.OpenRange].
+func (l *LazyReader) Select(offset, length int64) { l.offset, l.length = offset, length }
 
 func (l *LazyReader) Read(p []byte) (n int, err error) {
 	if l.r == nil && l.err == nil {
-		l.r, l.err = l.open()
+		l.r, l.err = l.open(l.offset, l.length)
 	}
 	if l.err == nil {
 		n, l.err = l.r.Read(p)

@@ -34,7 +34,7 @@ type Content struct {
 	ETag string // see [Tag]
 
 	// Write produces the content from its start. To skip lost or unwanted bytes, it must call the method
-	// SetOffset(int64) of the writer. The method Wanted() int64 returns the offset of the next needed byte.
+	// SetOffset(int64) of the writer. The method Wanted() (first, end int64) returns the range that is needed.
 	Write func(io.Writer) error
 
 	verifiedAtEnd bool // the bytes are valid only if Write runs to its end and succeeds
@@ -99,8 +99,20 @@ type body struct {
 // SetOffset sets the position of the next write in the content.
 func (b *body) SetOffset(offset int64) { b.at = offset }
 
-// Wanted returns the offset of the next byte that the client needs.
-func (b *body) Wanted() int64 { return b.next }
+// Wanted returns the range of bytes that the client still needs.
+func (b *body) Wanted() (first, end int64) { return b.next, b.end }
+
+// Copy writes a whole content to the writer that [Content].Write has received. If r has the method
+// Select(offset, length int64), Copy reads only the wanted range.
+func Copy(w io.Writer, r io.Reader) error {
+	b, isBody := w.(*body)
+	if source, ok := r.(interface{ Select(offset, length int64) }); ok && isBody {
+		source.Select(b.next, b.end-b.next)
+		b.SetOffset(b.next)
+	}
+	_, err := io.Copy(w, r)
+	return err
+}
 
 // Write discards everything after a gap, so that the producer can finish and explain the loss.
 func (b *body) Write(data []byte) (int, error) {

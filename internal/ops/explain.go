@@ -99,11 +99,6 @@ func (d Direct) Explain(ctx context.Context, id task.ID) (Explanation, error) {
 	}
 	e := NewExplanation(o, time.Now())
 	health, err := d.StoreHealth(ctx)
-	if len(health.Problems) > 0 && !o.Task.Ended.IsZero() { // The outlook lacks the last attempt of a finished task.
-		if details, err := d.Describe(ctx, id, Lookups{}); err == nil {
-			o.Task.Last, o.Task.Worker = details.Last, details.Worker
-		}
-	}
 	e.Reasons = append(e.Reasons, storeReasons(o.Task, health)...)
 	return e, err
 }

@@ -68,8 +68,7 @@ func (c *call) getFile(ctx context.Context, in api.FileQuery) error {
 		c.asAttachment(path.Base(f.Path))
 		tag := attemptTag(r, "file", f.Path, f.Size, f.Modified.UnixNano())
 		err := c.sendContent(download.Content{Size: f.Size, ETag: tag, Write: func(w io.Writer) error {
-			_, err := io.Copy(w, data)
-			return err
+			return download.Copy(w, data)
 		}})
 		return cmp.Or(err, errSent)
 	})

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -56,5 +57,28 @@ func TestReadOnlyCredentialsGoThroughMaster(t *testing.T) {
 	}
 	if denied.Load() != 2 {
 		t.Errorf("%d uploads were denied, want one of the API and one of the worker", denied.Load())
+	}
+}
+
+func TestRangeRequestReadsOnlyItsRangeFromS3(t *testing.T) {
+	f, bucket := newS3Fixture(t)
+	id := f.run("alice", `{"command":"seq 100000 | tee numbers"}`)
+	var requested atomic.Value
+	bucket.Inject(func(r s3test.Request) s3test.Fault {
+		if r.Method == "GET" && blob.RefOf(r.Key).Size() > 100_000 {
+			requested.Store(r.Range)
+		}
+		return s3test.None
+	})
+	for _, route := range []string{"output", "files/numbers"} {
+		line := fmt.Sprintf("GET /v1/tasks/%s/%s", id, route)
+		whole := f.send("alice", line, "").text
+		for _, first := range []int{0, 300_000, len(whole) - 1000} {
+			span := fmt.Sprintf("bytes=%d-%d", first, first+999)
+			got := f.send("alice", line, "", "Range", span)
+			if got.StatusCode != 206 || got.text != whole[first:][:1000] || requested.Load() != span {
+				t.Errorf("%s, %s: got %s with %.20q after a request for %q", route, span, got.Status, got.text, requested.Load())
+			}
+		}
 	}
 }
