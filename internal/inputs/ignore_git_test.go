@@ -20,7 +20,7 @@ var (
 		"[[:digit:]]", "[[:upper:][:punct:]]", "[![:alpha:]]", "[[:nope:]]", `[\]]`, "[a-b-z]", "[", "]", `\*`, `\[`, `\!`, `\#`, `\ `, `\\`, `\`, " ", "#", "{a,b}",
 	}
 
-	// Git 2.39 treats "a**/b" like "a*/**/b", although its manual says that these asterisks are regular.
+	// Git 2.39 treats "a**/b" like "a*/**/b", although its manual states that these asterisks are regular.
 	starsAfterText = regexp.MustCompile(`[^/*!]\*\*|.!\*\*`)
 )
 
