@@ -413,6 +413,7 @@ func (o *Outlook) capacityReasons(workers []Worker) (reasons []Reason) {
 	}
 	if len(reasons) == 0 { // each worker lacks a different resource
 		by := o.matchingTasks(workers, func(t Task) bool { return some[task.CPUs] > 0 || len(intersect(t.Spec.Needs, some)) > 0 })
+		by = withoutParked(by, workers)
 		reasons = []Reason{{Obstacle: InUse, Text: fmt.Sprintf("waits for %s on one worker: partly in use by %s", some, formatIDs(by))}}
 	}
 	return reasons

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/internal/placement"
+	"github.com/mwqueue/mw/task"
 )
 
 // waitsForStore reports whether an outage of the blob store keeps the worker from taking the task.
@@ -23,4 +24,14 @@ func (o *Outlook) dropWorkersWithoutStore(workers []Worker) ([]Worker, []Reason)
 	text := fmt.Sprintf("the task waits until a worker can use the blob store (%s: %s)",
 		first.Instance, cmp.Or(first.StoreError, "too many tasks wait for the store"))
 	return nil, []Reason{{Obstacle: NotMet, Text: text}}
+}
+
+// withoutParked removes the tasks that wait for the blob store, and therefore occupy nothing on their workers.
+func withoutParked(ids []task.ID, workers []Worker) []task.ID {
+	for _, w := range workers {
+		if len(w.Parked) > 0 {
+			ids = slices.DeleteFunc(ids, func(id task.ID) bool { return slices.Contains(w.Parked, id) })
+		}
+	}
+	return ids
 }

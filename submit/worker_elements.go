@@ -38,9 +38,11 @@ func nameElements(ctx context.Context, s *coordinator.Session, workers []Worker)
 		shapes[ids[i]] = spec.Array
 	}
 	for _, w := range workers {
-		for i, name := range w.Assigned {
-			if u, _, ok := array.ParseUnit(string(name)); ok {
-				w.Assigned[i] = selectorOf(u, shapes[u.Task.TaskID()])
+		for _, names := range [][]task.ID{w.Assigned, w.Parked} {
+			for i, name := range names {
+				if u, _, ok := array.ParseUnit(string(name)); ok {
+					names[i] = selectorOf(u, shapes[u.Task.TaskID()])
+				}
 			}
 		}
 	}

@@ -119,6 +119,10 @@ func readWorker(ctx context.Context, s *coordinator.Session, instance string) (W
 		id, _ = gang.CutShare(id)
 		w.Assigned = append(w.Assigned, task.ID(id))
 	}
+	for i, name := range w.Parked { // named like the entries of w.Assigned
+		id, _ := gang.CutShare(string(name))
+		w.Parked[i] = task.ID(id)
+	}
 	slices.SortFunc(w.Assigned, task.CompareIDs)
 	if err != nil {
 		return w, err

@@ -190,10 +190,11 @@ func (w *Worker) deliver(ctx context.Context, a *attempt, r *task.Attempt, items
 		case required && !a.expires.IsZero() && time.Now().After(a.expires):
 			r.Outcome = task.OutcomeExpired
 			return err
-		case !warned:
+		}
+		if w.blobs.parked.setError(err) && !warned {
 			w.cfg.Log.Warn().Str("task", string(a.displayID())).Err(err).Msg("cannot upload artifacts to the blob store; retrying")
 		}
-		if w.blobs.parked.setError(err); pause.Wait(ctx) != nil {
+		if pause.Wait(ctx) != nil {
 			return err
 		}
 	}

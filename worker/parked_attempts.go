@@ -18,6 +18,9 @@ const (
 	// the registration.
 	parkDelay = 500 * time.Millisecond
 
+	// quickParkDelay replaces parkDelay while some attempt has been parked for longWait, which suggests an outage.
+	quickParkDelay, longWait = 20 * time.Millisecond, 2 * time.Second
+
 	// maxParked limits the parked attempts. Further attempts wait in their slots.
 	maxParked = 2000
 
@@ -40,6 +43,7 @@ type parkedTable struct {
 type parkedAttempt struct {
 	bytes int64  // waiting for their upload
 	kind  string // see parkedKind
+	since time.Time
 }
 
 // parkedKind returns the capability that best identifies tasks like this one, or "".
@@ -58,7 +62,7 @@ func (t *parkedTable) add(a *attempt, bytes int64) bool {
 	_, was := t.attempts[a.assignment]
 	fits := !was && len(t.attempts) < maxParked && (bytes == 0 || t.bytes < t.quota)
 	if fits {
-		t.attempts[a.assignment] = parkedAttempt{bytes, parkedKind(&a.spec)}
+		t.attempts[a.assignment] = parkedAttempt{bytes, parkedKind(&a.spec), time.Now()}
 		t.bytes += bytes
 	}
 	t.mu.Unlock()
@@ -66,6 +70,18 @@ func (t *parkedTable) add(a *attempt, bytes int64) bool {
 		t.changed()
 	}
 	return was || fits
+}
+
+// delay returns how long a new upload keeps its slot.
+func (t *parkedTable) delay() time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, p := range t.attempts {
+		if time.Since(p.since) >= longWait {
+			return quickParkDelay
+		}
+	}
+	return parkDelay
 }
 
 // remove forgets an attempt that has ended, and reports whether it was parked.
@@ -80,14 +96,16 @@ func (t *parkedTable) remove(a *assignment) bool {
 	return was
 }
 
-// setError records the failure of an upload that will be retried.
-func (t *parkedTable) setError(err error) {
+// setError records the failure of an upload that will be retried, and reports whether it is the first.
+func (t *parkedTable) setError(err error) (first bool) {
 	defer t.changed()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	first = t.err == nil
 	if len(t.attempts) > 0 {
 		t.err = err
 	}
+	return first
 }
 
 // snapshot returns the parked assignments, the kinds of task that the worker has no more room for, and the
@@ -107,10 +125,10 @@ func (t *parkedTable) snapshot() (parked []*assignment, crowded []string, err er
 	return slices.Collect(maps.Keys(t.attempts)), crowded, t.err
 }
 
-// parkDuringUpload parks an attempt whose command has exited, unless stop is called within parkDelay.
+// parkDuringUpload parks an attempt whose command has exited, unless stop is called soon.
 func (w *Worker) parkDuringUpload(a *attempt, bytes int64) (stop func()) {
 	stopped, done := make(chan struct{}), make(chan struct{})
-	timer := time.AfterFunc(parkDelay, func() {
+	timer := time.AfterFunc(w.blobs.parked.delay(), func() {
 		defer close(done)
 		if a.unit != nil {
 			a.unit.turn.GiveBack()

@@ -84,16 +84,6 @@ func segmentDir(namespace string, block int) string {
 	return fmt.Sprintf("%s/elements/%d", namespace, block)
 }
 
-// PutSegment uploads the records of a segment, as one blob per block of positions.
-func PutSegment(ctx context.Context, store blob.Store, namespace string, all Segment) error {
-	for key, data := range all.Blobs(namespace) {
-		if err := store.Put(ctx, key, blob.Bytes(data)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // Blobs encodes the records as one blob per block of positions, and returns the blobs by key.
 func (s Segment) Blobs(namespace string) map[string][]byte {
 	type part struct {

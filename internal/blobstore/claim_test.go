@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/blob/s3/s3test"
 	"github.com/mwqueue/mw/internal/bulk"
 	"github.com/mwqueue/mw/task"
@@ -167,7 +168,9 @@ func TestArraysWithAReusedIDKeepTheirOwnRecords(t *testing.T) {
 			time.Sleep(time.Second)
 			namespace = Must(c.Namespace(c.ctx, c.submit(task.Spec{Shell: "true"})))
 			segment := Segment{Worker: name, Elements: []Element{{Number: 1}}, Submitted: Must(c.Submitted(c.ctx, namespace))}
-			Must(0, PutSegment(c.ctx, c.Store(0), namespace, segment))
+			for key, data := range segment.Blobs(namespace) {
+				Must(0, c.Store(0).Put(c.ctx, key, blob.Bytes(data)))
+			}
 		}
 		for name, c := range sites {
 			if e, _, err := c.NewElementReader(c.Store(0), namespace, 0).Find(c.ctx, 0); e.Worker != name {

@@ -20,6 +20,9 @@ const (
 
 	// surplusWait is how long a busy worker keeps assignments that it has no room for.
 	surplusWait = time.Second
+
+	// parkedWait is how often a waiting fetch checks whether the inputs of parked jobs are available.
+	parkedWait = 3 * time.Second
 )
 
 // Fetch records the request's reports, and then waits until there is a job to start or to stop.
@@ -46,10 +49,13 @@ func (w *Worker) Fetch(ctx context.Context, in api.Fetch) (out api.Fetched, err 
 	var overdue <-chan time.Time
 	for timeout, isOverdue := time.After(time.Duration(in.Wait)), false; ; {
 		jobs, err := w.listJobs(ctx)
+		if err == nil {
+			err = w.forgetParked(ctx, jobs)
+		}
 		if err != nil {
 			return out, err
 		}
-		d := delivery{Worker: w, now: w.serverTime(jobs), held: len(held), limit: in.Max, jobs: out.Jobs}
+		d := delivery{Worker: w, now: w.serverTime(jobs), busy: w.busySlots(held), limit: in.Max, jobs: out.Jobs}
 		var fresh []*job
 		fresh, out.Stop = compare(jobs, held, stopping)
 		err = d.run(ctx, fresh)
@@ -64,8 +70,13 @@ func (w *Worker) Fetch(ctx context.Context, in api.Fetch) (out api.Fetched, err 
 		} else if len(d.surplus) > 0 && overdue == nil {
 			overdue = time.After(surplusWait)
 		}
+		var recheck <-chan time.Time
+		if len(d.parked) > 0 {
+			recheck = time.After(parkedWait)
+		}
 		changes.watch(ctx, w, jobs)
 		select {
+		case <-recheck:
 		case <-changes.changed:
 		case <-overdue:
 			isOverdue = true
@@ -99,7 +110,7 @@ func (c *changeWatcher) watch(ctx context.Context, w *Worker, jobs []*job) {
 		go notify(c.changed, c.s.FollowChildren(ctx, task.AssignmentsPath(w.instance)))
 	}
 	for _, j := range jobs {
-		if r := j.elements; r != nil && r.Len() > 1 && !c.ranges[j.task] && slices.ContainsFunc(r.elements, func(e elementInfo) bool { return e.held }) {
+		if r := j.elements; r != nil && r.Len() > 1 && !c.ranges[j.task] && j.hasHeldElements() {
 			c.ranges[j.task] = true
 			go notify(c.changed, c.s.FollowData(ctx, w.path(j)))
 		}
@@ -177,8 +188,9 @@ func (w *Worker) handBackUndelivered(ctx context.Context, assignments []*job) er
 // A delivery selects the jobs of one response.
 type delivery struct {
 	*Worker
-	now         time.Time // in server time
-	held, limit int
+	now   time.Time // in server time
+	busy  int       // slots
+	limit int       // jobs
 
 	jobs     []api.Job
 	size     int       // of the jobs, in bytes
@@ -186,6 +198,9 @@ type delivery struct {
 	starts   []*job    // the jobs that count as started on delivery
 	finished []*report // the jobs that must not run
 	surplus  []*job    // the assignments with jobs for which the worker has no room
+
+	parked   []task.ID // the assignments whose inputs wait for the blob store
+	unparked []task.ID // the parked assignments whose inputs are available
 }
 
 func (d *delivery) isFull() bool {
@@ -212,6 +227,10 @@ func (d *delivery) run(ctx context.Context, fresh []*job) error {
 		switch {
 		case err != nil:
 			return err
+		case slices.Contains(d.parked, j.task):
+		case left && slices.Contains(d.unparked, j.task):
+			old = append(old, j)
+		case left && d.isParked(j) && !j.hasHeldElements(): // The job holds no slot, so it can wait for room.
 		case left && j.elements != nil && d.now.Sub(j.stat.Ctime) > array.KeepFor: // Other workers may be idle.
 			old = append(old, j)
 		case left:
@@ -224,13 +243,16 @@ func (d *delivery) run(ctx context.Context, fresh []*job) error {
 	if _, err := d.commit(ctx, stopAtFailure(d.finished)); err != nil {
 		return err
 	}
-	return d.handBackUndelivered(ctx, old)
+	if err := d.handBackUndelivered(ctx, old); err != nil {
+		return err
+	}
+	return d.updateParked(ctx, d.parked, d.unparked)
 }
 
 // addRange adds the elements of a range, and reports whether any element is left undelivered.
 func (d *delivery) addRange(ctx context.Context, j *job) (left bool, err error) {
 	r, shared := j.elements, new(*sharedInputs)
-	isBusy := slices.ContainsFunc(r.elements, func(e elementInfo) bool { return e.held })
+	isBusy := j.hasHeldElements()
 	for position := range r.openPositions {
 		e := r.at(position)
 		switch {
@@ -262,16 +284,32 @@ func (d *delivery) addRange(ctx context.Context, j *job) (left bool, err error) 
 func (d *delivery) add(ctx context.Context, j *job, shared **sharedInputs) (left bool, err error) {
 	expired := !j.expires.IsZero() && !j.expires.After(d.now)
 	if !expired && j.fault == nil {
+		wasParked := d.isParked(j) && !j.hasHeldElements()
+		if wasParked && d.store.reads.Outage() != nil {
+			d.parked = append(d.parked, j.task)
+			return true, nil
+		}
 		// A job that counts as started must not wait for a slot. Later jobs must not take that slot.
-		if busy := d.held + len(d.jobs) - d.registration.Lent; j.startsOnDelivery() && (busy >= d.registration.Slots || j.assigned.Suspect() && busy > 0) {
+		if busy := d.busy + len(d.jobs); j.startsOnDelivery() && (busy >= d.registration.Slots || j.assigned.Suspect() && busy > 0) {
 			d.closed = true
 			return true, nil
 		}
-		if err := d.loadInputs(ctx, j, shared, d.limit-len(d.jobs)-1); errors.Is(err, api.ErrOverloaded) && len(d.jobs) > 0 {
+		switch err := d.loadInputs(ctx, j, shared, d.limit-len(d.jobs)-1); {
+		case errors.Is(err, api.ErrOverloaded) && len(d.jobs) > 0:
 			d.closed = true
 			return true, nil
-		} else if err != nil {
+		case d.store.noteOutage(err):
+			if !j.hasHeldElements() {
+				d.parked = append(d.parked, j.task)
+			}
+			return true, nil
+		case err != nil:
 			return false, err
+		case wasParked:
+			d.unparked = append(d.unparked, j.task)
+			if j.hasResources() { // Other jobs may have taken the resources, so the master must assign the job again.
+				return true, nil
+			}
 		}
 	}
 	if expired || j.fault != nil {

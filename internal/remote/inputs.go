@@ -13,7 +13,6 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/attempts"
-	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/dependency"
 	"github.com/mwqueue/mw/internal/seal"
@@ -53,12 +52,9 @@ func (w *Worker) loadInputs(ctx context.Context, j *job, shared **sharedInputs, 
 			err = w.loadElement(ctx, j, in)
 		}
 	}
-	switch {
-	case dependency.IsPermanent(err) || errors.Is(err, errResultsTooLarge):
+	if dependency.IsPermanent(err) || errors.Is(err, errResultsTooLarge) {
 		j.fault, j.after = err, nil
 		return nil
-	case errors.Is(err, blob.ErrUnavailable):
-		return unavailable(err)
 	}
 	return err
 }
@@ -102,7 +98,7 @@ func (w *Worker) readSharedInputs(ctx context.Context, j *job, ahead int) (*shar
 }
 
 func (w *Worker) dependencyReader() dependency.Reader {
-	return dependency.Reader{Tasks: w.s, Session: w.s, Retries: &w.retries, Servers: w.servers, Blobs: w.blobs, Patience: storePatience, Tree: attempts.TreeID(w.tasks)}
+	return dependency.Reader{Tasks: w.s, Session: w.s, Retries: &w.retries, Servers: w.servers, Blobs: w.store.reads, Patience: storePatience, Tree: attempts.TreeID(w.tasks)}
 }
 
 // readResult fills r with at most about limit bytes. It returns false for a dependency that does not exist and

@@ -47,7 +47,7 @@ func (v *Service) Payload(ctx context.Context, c Caller, spec task.Spec) (json.R
 	if last := v.payloads.last.Load(); last != nil && last.key == key {
 		return last.data, nil
 	}
-	data, err := v.blobs.Store(storePatience).ReadAll(ctx, key, blobstore.MaxValue)
+	data, err := v.store.reads.Store(storePatience).ReadAll(ctx, key, blobstore.MaxValue)
 	var args blobstore.Arguments
 	if err == nil && json.Unmarshal(data, &args) != nil {
 		err = fmt.Errorf("blob %s: %w", key, blob.ErrMalformed)

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/auth"
@@ -46,6 +48,7 @@ const (
 type Service struct {
 	sessions *coordinator.Client
 	blobs    *blobstore.Client
+	store    *storeAccess
 	servers  []string
 	sealKey  seal.KeyCache
 	retries  lookup.Finder
@@ -55,9 +58,9 @@ type Service struct {
 }
 
 // NewService returns a service. With access files, the sessions need the master role. The servers are
-// the addresses of ZooKeeper.
-func NewService(sessions *coordinator.Client, blobs *blobstore.Client, servers []string) *Service {
-	return &Service{sessions: sessions, blobs: blobs, servers: servers, registering: make(chan struct{}, 1)}
+// the addresses of ZooKeeper. The caller must call [Service.Close].
+func NewService(sessions *coordinator.Client, blobs *blobstore.Client, servers []string, log zerolog.Logger) *Service {
+	return &Service{sessions: sessions, blobs: blobs, store: newStoreAccess(blobs, log), servers: servers, registering: make(chan struct{}, 1)}
 }
 
 func invalidf(format string, args ...any) error {
@@ -247,8 +250,8 @@ func (w *Worker) Heartbeat(ctx context.Context, in api.Heartbeat) (out api.Drain
 	if in.Lent < 0 || in.Lent > maxSlots {
 		return out, invalidf("lent is %d, but must be from 0 to %d", in.Lent, maxSlots)
 	}
-	if in.Draining && !w.registration.Draining || in.Lent != w.registration.Lent {
-		w.registration.Draining, w.registration.Lent = w.registration.Draining || in.Draining, in.Lent
+	if lent := in.Lent + len(w.registration.Parked); in.Draining && !w.registration.Draining || lent != w.registration.Lent {
+		w.registration.Draining, w.registration.Lent = w.registration.Draining || in.Draining, lent
 		registration = coordinator.SetOp(task.WorkerPath(w.instance), w.registration.Encode(), coordinator.AnyVersion)
 	}
 	results, err := w.s.Multi(ctx, coordinator.SetOp(lease.Path(w.instance), w.lease.Encode(), coordinator.AnyVersion), registration)

@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/attempts"
+	"github.com/mwqueue/mw/internal/spool"
 	"github.com/mwqueue/mw/internal/webhook"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
@@ -32,7 +33,8 @@ type report struct {
 	record *task.Attempt // nil if the job has not started
 	status task.Status   // empty if the task runs again
 
-	uploads []upload
+	uploads   []spool.Item
+	uploadErr error // why the report must wait for the blob store
 
 	uploaded     bool // the blob store has the element's record
 	storeFailure bool // the record of a failed element gets a znode
@@ -108,7 +110,7 @@ func stopAtFailure(reports []*report) []*report {
 }
 
 // newRecord converts a worker's report to an attempt record, and the blobs that the record refers to.
-func (w *Worker) newRecord(ctx context.Context, j *job, in api.JobReport) (task.Attempt, []upload, error) {
+func (w *Worker) newRecord(ctx context.Context, j *job, in api.JobReport) (task.Attempt, []spool.Item, error) {
 	mask := j.newMask()
 	r := task.Attempt{Outcome: task.Outcome(in.Outcome), Result: task.Tail(in.Result), Error: in.Error}
 	attempts.MaskRecord(mask, &r)
@@ -179,7 +181,8 @@ func (w *Worker) ops(r *report) []coordinator.Op {
 // commit writes reports, and returns the IDs of those that are stale. After an unknown outcome, it
 // fails, and the worker repeats its request.
 func (w *Worker) commit(ctx context.Context, todo []*report) (stale []string, err error) {
-	if err := w.upload(ctx, todo); err != nil {
+	todo, blocked := w.upload(ctx, todo)
+	if err := w.planFailureRecords(ctx, todo); err != nil {
 		return nil, err
 	}
 	isElement := func(r *report) bool { return r.elements != nil }
@@ -221,7 +224,7 @@ func (w *Worker) commit(ctx context.Context, todo []*report) (stale []string, er
 			stale, todo = append(stale, todo[i].String()), slices.Delete(todo, i, i+1)
 		}
 	}
-	return stale, nil
+	return stale, w.parkReports(ctx, blocked)
 }
 
 // amend adjusts a report whose operation on a path was rejected. It returns false if the report is stale.

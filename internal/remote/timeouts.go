@@ -19,7 +19,7 @@ func (w *Worker) enforceTimeouts(ctx context.Context, now time.Time) error {
 		return err
 	}
 	for _, j := range jobs {
-		if j = j.started(); j == nil {
+		if j = j.started(); j == nil || w.isParked(j) { // A parked job has finished, and only its report is late.
 			continue
 		}
 		if err := w.load(ctx, j); err != nil {

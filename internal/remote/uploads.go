@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,12 +14,14 @@ import (
 	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/internal/spool"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
 
-// A report is recorded only after its data is in the blob store. While the store is unavailable, the
-// request fails, and the worker repeats it.
+// A report is recorded only after its data is in the blob store or in the spool. A result that ZooKeeper does
+// not hold must be in the store. Otherwise the request fails after recording the other reports, and the worker
+// repeats it.
 
 const (
 	// The history keeps output and results up to these sizes, so they need no upload.
@@ -27,12 +30,6 @@ const (
 	// storePatience is how long one request waits for an unavailable store.
 	storePatience = 3 * time.Second
 )
-
-// An upload is a blob that a record refers to.
-type upload struct {
-	key  string
-	data []byte
-}
 
 // admit returns nil if the store accepts the bytes. The first result is a permanent reason why it does not.
 func (w *Worker) admit(ctx context.Context, size int) (refusal, err error) {
@@ -53,6 +50,7 @@ func (w *Worker) admit(ctx context.Context, size int) (refusal, err error) {
 	return nil, unavailable(err)
 }
 
+// unavailable converts an error of the store. Python workers search for the text "(blob store: ", so do not change it.
 func unavailable(err error) error {
 	if err == nil {
 		return nil
@@ -62,7 +60,7 @@ func unavailable(err error) error {
 
 // attachBlobs adds references to the data that a record will not keep, and returns the blobs to upload. If
 // the store refuses them, a result that is too large fails the attempt.
-func (w *Worker) attachBlobs(ctx context.Context, j *job, r *task.Attempt, stdout, stderr []byte) (uploads []upload, err error) {
+func (w *Worker) attachBlobs(ctx context.Context, j *job, r *task.Attempt, stdout, stderr []byte) (uploads []spool.Item, err error) {
 	stdoutKept, stderrKept, resultKept, limit := historyOutput, historyOutput, historyResult, task.MaxResult
 	if j.elements != nil { // The whole record of an element is in the store.
 		stdoutKept, stderrKept, resultKept, limit = len(r.Stdout), len(r.Stderr), task.MaxResult, array.MaxResult
@@ -98,7 +96,7 @@ func (w *Worker) attachBlobs(ctx context.Context, j *job, r *task.Attempt, stdou
 		}
 		ref := blob.Sum(data)
 		r.Artifacts.Namespace = w.namespace(j)
-		uploads = append(uploads, upload{blobstore.ArtifactKey(r.Artifacts, ref), data})
+		uploads = append(uploads, spool.Item{Key: blobstore.ArtifactKey(r.Artifacts, ref), Source: blob.Bytes(data)})
 		return string(ref)
 	}
 	r.Artifacts.Stdout, r.Artifacts.Stderr, r.Artifacts.Result = add(stdout, stdoutKept), add(stderr, stderrKept), add(r.Result, resultKept)
@@ -112,32 +110,82 @@ func (w *Worker) namespace(j *job) string {
 	return blobstore.TaskNamespace(attempts.TreeID(w.tasks), j.id())
 }
 
-// upload stores the blobs of reports, and then the records of their array elements.
-func (w *Worker) upload(ctx context.Context, reports []*report) error {
-	g, uploading := errgroup.WithContext(ctx)
+// needsStore reports whether the job has succeeded with a result that only the blob store will hold.
+func (r *report) needsStore() bool {
+	a := r.record
+	return a.Outcome == task.OutcomeDone && (a.ResultBytes > 0 || r.elements != nil && len(a.Result) > array.MaxResult)
+}
+
+// upload stores the blobs of reports, and then the records of their array elements. It returns the reports
+// that can be recorded, and those that must wait.
+func (w *Worker) upload(ctx context.Context, reports []*report) (ready, blocked []*report) {
+	var g errgroup.Group
 	g.SetLimit(blobstore.Concurrency)
+	for _, r := range reports {
+		if len(r.uploads) > 0 {
+			g.Go(func() error {
+				r.record.Artifacts.Spooled, r.uploadErr = w.store.deliver(ctx, r.uploads, r.needsStore())
+				return nil
+			})
+		}
+	}
+	_ = g.Wait()
 	arrays := make(map[task.ID][]*report)
 	for _, r := range reports {
-		for _, u := range r.uploads {
-			g.Go(func() error { return w.blobs.Store(storePatience).Put(uploading, u.key, blob.Bytes(u.data)) })
-		}
-		if r.elements != nil && r.record != nil {
+		if r.elements != nil && r.record != nil && r.uploadErr == nil {
 			arrays[r.id()] = append(arrays[r.id()], r)
 		}
 	}
-	if err := g.Wait(); err != nil {
-		return unavailable(err)
-	}
 	for _, elements := range arrays {
-		if err := w.uploadElements(ctx, elements); err != nil {
-			return err
+		w.uploadElements(ctx, elements)
+	}
+	for _, r := range reports {
+		if r.uploadErr != nil && (r.cancelled || r.elements != nil && r.elements.at(r.position).cancelled) {
+			r.abandonUpload()
+		}
+		if r.uploadErr == nil {
+			ready = append(ready, r)
+		} else {
+			blocked = append(blocked, r)
 		}
 	}
-	return w.planFailureRecords(ctx, reports)
+	return ready, blocked
 }
 
-// uploadElements stores the records of one array's elements as a segment.
-func (w *Worker) uploadElements(ctx context.Context, reports []*report) error {
+// abandonUpload ends a cancelled job without waiting for the store.
+func (r *report) abandonUpload() {
+	a := r.record
+	a.Outcome, a.Warning = task.OutcomeCancelled, fmt.Sprintf("output not uploaded: %.500s", r.uploadErr)
+	a.Artifacts, a.Result, a.ResultBytes = task.Artifacts{}, nil, 0
+	r.status, r.uploadErr = task.StatusCancelled, nil
+}
+
+// uploadElements stores the records of one array's elements as a segment. It sets the uploadErr of the reports
+// that must wait.
+func (w *Worker) uploadElements(ctx context.Context, reports []*report) {
+	// The store accepts the segment if attachBlobs has accepted a result that only the segment holds.
+	if refusal, _ := w.admit(ctx, 1); refusal != nil {
+		return
+	}
+	required := slices.ContainsFunc(reports, (*report).needsStore)
+	spooled, err := w.store.deliver(ctx, w.encodeSegment(ctx, reports), required)
+	var others []*report
+	for _, r := range reports {
+		switch {
+		case err == nil:
+			r.uploaded = !spooled
+		case required && !r.needsStore():
+			others = append(others, r)
+		case required || r.record.StdoutBytes+r.record.StderrBytes > 0:
+			r.uploadErr = err
+		}
+	}
+	if len(others) > 0 {
+		w.uploadElements(ctx, others)
+	}
+}
+
+func (w *Worker) encodeSegment(ctx context.Context, reports []*report) (items []spool.Item) {
 	segment := blobstore.Segment{Worker: w.instance}
 	segment.Submitted, _ = w.blobs.Submitted(ctx, w.namespace(reports[0].job)) // Readers also accept a segment without this time.
 	for _, r := range reports {
@@ -149,22 +197,8 @@ func (w *Worker) uploadElements(ctx context.Context, reports []*report) error {
 		a.Worker, a.Artifacts.Namespace = "", "" // Readers restore these fields.
 		segment.Elements = append(segment.Elements, blobstore.Element{Position: r.position, Number: r.attempt, Attempt: a})
 	}
-	refusal, err := w.admit(ctx, 1) // It succeeds if attachBlobs has accepted a result that only the segment holds.
-	if refusal != nil {
-		return nil
+	for key, data := range segment.Blobs(w.namespace(reports[0].job)) {
+		items = append(items, spool.Item{Key: key, Source: blob.Bytes(data)})
 	}
-	patience := storePatience
-	if len(segment.Elements) == 0 {
-		patience = 0
-	}
-	if err == nil {
-		err = unavailable(blobstore.PutSegment(ctx, w.blobs.Store(patience), w.namespace(reports[0].job), segment))
-	}
-	if len(segment.Elements) == 0 { // The records hold only times, so an unavailable store does not delay the array.
-		return nil
-	}
-	for _, r := range reports {
-		r.uploaded = true
-	}
-	return err
+	return items
 }

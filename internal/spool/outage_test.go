@@ -164,6 +164,20 @@ func testOutage(t *testing.T, f fault) {
 	}
 }
 
+func TestLongArrayThatWaitsForTheStoreLeavesRoomForOtherTasks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.startWorker(worker.Config{}, nil)
+		c.store.set(hanging)
+		array := must(c.SubmitArray(t.Context(), task.Spec{Handler: "large", Array: &task.Array{Count: 100_000}}, submit.Elements{}))
+		c.finish(c.submit(task.Spec{Handler: "print"}), task.StatusDone, 20*time.Second)
+		time.Sleep(20 * time.Second)
+		if n := len(must(c.Workers(t.Context()))[0].Parked); n < 256 || n > 260 {
+			t.Errorf("%d elements of %s are parked, want about 256", n, array.ID())
+		}
+	})
+}
+
 func TestOnlyATemporaryWorkerStaysForItsSpool(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, drain := newCluster(t), make(chan struct{})

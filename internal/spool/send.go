@@ -23,8 +23,6 @@ const (
 	stallLimit = 3 * time.Second
 )
 
-var errStalled = blob.Unavailable(fmt.Errorf("an upload made no progress for %s", stallLimit))
-
 // Send uploads the items without spooling them. It returns when ctx is done, even if the store is stuck in
 // a system call.
 func (s *Spool) Send(ctx context.Context, items []Item) error { return s.send(ctx, items, func() {}) }
@@ -71,13 +69,13 @@ func (s *Spool) put(ctx context.Context, item Item) error {
 	}
 }
 
-// sendPromptly is like [Spool.Send], but fails if the store makes no progress for stallLimit.
-func (s *Spool) sendPromptly(ctx context.Context, items []Item) error {
+// SendPromptly is like [Spool.Send], but fails if the store makes no progress for the given time.
+func (s *Spool) SendPromptly(ctx context.Context, items []Item, limit time.Duration) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	stalled := time.AfterFunc(stallLimit, func() { cancel(errStalled) })
+	stalled := time.AfterFunc(limit, func() { cancel(blob.Unavailable(fmt.Errorf("an upload made no progress for %s", limit))) })
 	defer stalled.Stop()
-	progress := func() { stalled.Reset(stallLimit) }
+	progress := func() { stalled.Reset(limit) }
 	items = slices.Clone(items)
 	for i, item := range items {
 		items[i].Source = func() (io.ReadCloser, error) {

@@ -79,9 +79,14 @@ type entry struct {
 	added time.Time
 }
 
+// New returns an empty spool. Use [Open] for a spool with a directory.
+func New(cfg Config) *Spool {
+	return &Spool{cfg: cfg, added: make(chan struct{}, 1), requests: make(chan struct{}, maxRequests)}
+}
+
 // Open returns a spool with the blobs that an earlier process has left in the directory.
 func Open(cfg Config) (*Spool, error) {
-	s := &Spool{cfg: cfg, added: make(chan struct{}, 1), requests: make(chan struct{}, maxRequests)}
+	s := New(cfg)
 	if err := s.load(); err != nil {
 		return nil, fmt.Errorf("read the spool: %w", err)
 	}
@@ -112,7 +117,7 @@ func cost(items ...Item) (bytes int64) {
 func (s *Spool) Deliver(ctx context.Context, items []Item) (spooled bool, err error) {
 	cause := s.State().Err
 	if cause == nil {
-		cause = s.sendPromptly(ctx, items)
+		cause = s.SendPromptly(ctx, items, stallLimit)
 	}
 	if _, unreadable := errors.AsType[*blob.SourceError](cause); cause == nil || unreadable {
 		return false, cause

@@ -2,6 +2,7 @@
 
 import os
 import signal
+import subprocess
 
 import operations_tasks as ops
 import pytest
@@ -9,7 +10,7 @@ import tasks
 from support import PATIENCE, eventually, is_dead, started
 
 import mwqueue as mw
-from mwqueue.testing import DevCluster
+from mwqueue.testing import DevCluster, find_mw
 
 
 @pytest.fixture(scope="module")
@@ -163,3 +164,16 @@ def test_drain_timeout_holds_while_the_master_is_frozen(tmp_path):
             assert worker.process.wait(30) == 0 and is_dead(pid)
         finally:
             dev.process.send_signal(signal.SIGCONT)
+
+
+def test_store_outage_delays_only_large_results(tmp_path):
+    with DevCluster() as dev, dev.worker("tasks", "-c1"), dev.client() as client:
+        store = tmp_path / "store"
+        subprocess.run([find_mw(), "store", "set", store], env=dev.env, check=True)
+        away = store.rename(store.with_name("unmounted"))
+        large = [tasks.count_up.using(client).submit(30_000) for _ in range(2)]
+        for size in (1, 1000, 1):
+            assert len(tasks.count_up.using(client).submit(size).result(PATIENCE)) == size
+        assert not any(handle.done() for handle in large)
+        away.rename(store)
+        assert [len(handle.result(PATIENCE)) for handle in large] == [30_000] * 2

@@ -11,7 +11,7 @@ import (
 )
 
 func (s *Server) routeRemoteWorkers() {
-	workers := remote.NewService(s.sessions, s.queue.Client.Blobs(), s.cfg.Coordinator.Servers)
+	workers := s.remoteWorkers
 	handle(s, api.RegisterWorker, func(c *call, ctx context.Context, in api.Body[api.WorkerRequest]) (api.WorkerLease, error) {
 		return workers.Register(ctx, c.asWorker(), in.Body)
 	})

@@ -29,6 +29,7 @@ import (
 	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/ops/dashboard"
+	"github.com/mwqueue/mw/internal/remote"
 	"github.com/mwqueue/mw/submit"
 	"github.com/rs/zerolog"
 )
@@ -73,7 +74,8 @@ type Server struct {
 	tokens   auth.Store
 	verifier *auth.Verifier
 
-	dashboard *dashboard.Service
+	dashboard     *dashboard.Service
+	remoteWorkers *remote.Service
 
 	mux        *http.ServeMux
 	operations []api.Operation // the source of the OpenAPI document and of the test of the roles
@@ -114,6 +116,7 @@ func New(cfg Config) (*Server, error) {
 		parking:   parkingLot{resuming: make(chan struct{}, maxResuming), writers: make(map[*parkedWriter]struct{})},
 		requests:  newQuota(int64(cfg.MaxRequests), int64(cfg.MaxRequests-cfg.MaxRequests/4)),
 	}
+	s.remoteWorkers = remote.NewService(sessions, client.Blobs(), cfg.Coordinator.Servers, cfg.Log)
 	s.dashboard = dashboard.New(s.queue, sessions)
 	s.mux.HandleFunc("/", s.notFound)
 	s.mux.HandleFunc("GET "+api.OpenAPIPath, s.serveOpenAPI())
@@ -141,6 +144,7 @@ func New(cfg Config) (*Server, error) {
 // handler needs to be closed.
 func (s *Server) Close() error {
 	s.dashboard.Close()
+	s.remoteWorkers.Close()
 	return errors.Join(s.queue.Close(), s.sessions.Close())
 }
 

@@ -7,6 +7,7 @@ import contextlib
 import json
 import logging
 import queue
+import random
 import threading
 import time
 from collections.abc import Callable
@@ -23,6 +24,7 @@ _FETCH_WAIT = 20
 _MAX_REPORTS = 5000
 _MAX_REPORT_BYTES = 4 << 20
 _MAX_FETCH_BYTES = 64 << 10  # Larger results can be rejected, so they do not travel in a fetch.
+_SMALL_REPORT_BYTES = 1 << 10  # Larger reports may have to wait for the blob store.
 _LINGER, _BACKLOG_LINGER = 0.003, 0.02
 _PROGRESS_INTERVAL = 0.2
 _FAILOVER_TIMEOUT = 3.0  # the timeout of a heartbeat's first attempt, if there are other masters
@@ -51,9 +53,18 @@ class Caller:
         self._first_attempt.set()
 
     async def call(
-        self, method: str, path: str, body: Callable[[], Document | None], timeout: float, first_timeout: float = 0
+        self,
+        method: str,
+        path: str,
+        body: Callable[[], Document | None],
+        timeout: float,
+        first_timeout: float = 0,
+        unavailable: Callable[[], None] | None = None,
     ) -> Document:
-        """Repeat a request until a master responds. `body` is called for each attempt."""
+        """Repeat a request until a master responds.
+
+        `body` is called for each attempt, and `unavailable` after each failure of the blob store.
+        """
         failures, self._first_attempt = 0, Abort()
         while True:
             try:
@@ -67,6 +78,8 @@ class Caller:
                     raise
                 cause: Exception = error
             except Interrupted as error:
+                if unavailable and "(blob store: " in str(error):
+                    unavailable()
                 cause = error
             failures += 1
             if failures % 60 == 5:
@@ -253,7 +266,9 @@ class Lease:
             self._lingering = is_busy = bool(self._in_fetch) and not self._reports and self._pool.has_backlog
             if self._reports:
                 self._has_reports.set()
-            fetched = await caller.call("POST", self._path + "/fetch", body, _FETCH_WAIT + 10)
+            fetched = await caller.call(
+                "POST", self._path + "/fetch", body, _FETCH_WAIT + 10, unavailable=lambda: self._defer(self._in_fetch)
+            )
             for report in self._in_fetch:
                 self._release(report["id"])
             self._in_fetch = []
@@ -286,7 +301,7 @@ class Lease:
     def _take_reports(self, max_bytes: int) -> list[Document]:
         count = size = 0
         for report in self._reports[:_MAX_REPORTS]:
-            size += sum(len(value) for value in report.values() if isinstance(value, str))
+            size += _size(report)
             if size > max_bytes:
                 break
             count += 1
@@ -300,12 +315,12 @@ class Lease:
             while self._reports and not self._lingering:
                 batch = self._take_reports(_MAX_REPORT_BYTES) or [self._reports.pop(0)]
                 await self._deliver(caller, batch)
-                for report in batch:
-                    self._release(report["id"])
 
     async def _deliver(self, caller: Caller, batch: list[Document]) -> None:
         try:
-            await caller.call("POST", self._path + "/reports", lambda: {"reports": batch}, 60)
+            await caller.call(
+                "POST", self._path + "/reports", lambda: {"reports": batch}, 60, unavailable=lambda: self._defer(batch)
+            )
         except APIError as error:
             if error.status in (401, 403) or not any("result" in report for report in batch):
                 raise
@@ -314,3 +329,19 @@ class Lease:
                     message = f"the master rejected the result: {error}"
                     report = {"id": report["id"], "outcome": "failed", "error": message, "permanent": True}
                 await self._deliver(caller, [report])
+        else:
+            for report in batch:
+                self._release(report["id"])
+
+    def _defer(self, batch: list[Document]) -> None:
+        """Take the large reports out of a request and send them later, so that they do not block the others."""
+        for report in batch:
+            if _size(report) > _SMALL_REPORT_BYTES:
+                delay = random.uniform(1, min(2 + len(self._held), 30))
+                asyncio.get_running_loop().call_later(delay, self.report, report)
+        batch[:] = [report for report in batch if _size(report) <= _SMALL_REPORT_BYTES]
+
+
+def _size(report: Document) -> int:
+    """Return an upper estimate of the bytes in a report's texts."""
+    return sum(len(value) * (1 if value.isascii() else 4) for value in report.values() if isinstance(value, str))

@@ -1,0 +1,64 @@
+package server
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/mwqueue/mw/internal/api"
+)
+
+// Neither a job that waits for its input nor a report that waits for its upload blocks a worker's only slot.
+func TestLongRemoteWorkerDuringStoreOutage(t *testing.T) {
+	t.Parallel()
+	store := filepath.Join(t.TempDir(), "store")
+	f := newFixtureWithStore(t, store)
+	w := f.register(`{"name":"r","handlers":["remote"],"ttl":"1h","offers":{"license":1}}`)
+	text := "start" + strings.Repeat("x", 70_000)
+	result, output := `"outcome":"done","result":"`+text+`"`, `"outcome":"done","stdout":"`+text+`"`
+	submit := func(fields string) string {
+		return f.submit("alice", `{"handler":"remote","need":{"license":1}`+fields+`}`).Short()
+	}
+	var held []string
+	next := func(want string) api.Job {
+		t.Helper()
+		out := must(w.fetch(t.Context(), api.Fetch{Held: held, Max: 10, Wait: api.Duration(50 * time.Second)}))
+		if len(out.Jobs) != 1 || out.Jobs[0].Task.Short() != want {
+			t.Fatalf("received %d jobs, want only task %s", len(out.Jobs), want)
+		}
+		return out.Jobs[0]
+	}
+	source := submit("")
+	w.report(next(source), result)
+
+	must(0, os.Rename(store, store+".unmounted"))
+	dependent := submit(`,"after":["` + source + `"]`)
+	large := next(submit(`,"timeout":"1h"`))
+	f.expect(503, "blob store", "worker", w.route("reports"), reportOf(large, result))
+	f.expect(200, "", "worker", w.route("heartbeat"), `{}`)
+	held = []string{large.ID}
+	plain := submit(`,"timeout":"1h"`)
+	w.report(next(plain), output)
+	f.expect(200, `"state":"done"`, "alice", "GET /v1/tasks/"+plain, "")
+	array := submit(`,"array":"1-1"`)
+	w.report(next(array), output)
+
+	must(0, os.Rename(store+".unmounted", store))
+	job := next(dependent)
+	if string(job.After[0].Result) != text {
+		t.Errorf("the dependent received %d bytes, want %d", len(job.After[0].Result), len(text))
+	}
+	for deadline, tick := time.Now().Add(time.Minute), time.Tick(100*time.Millisecond); ; {
+		f.send("worker", w.route("reports"), reportOf(large, result))
+		blobs := must(filepath.Glob(store + "/*/tasks/*/*/*-70005"))
+		segments := must(filepath.Glob(store + "/*/tasks/*/*/elements/0/*"))
+		if len(blobs) == 4 && len(segments) == 1 {
+			break
+		}
+		if (<-tick).After(deadline) {
+			t.Fatalf("the store has %q and %q", blobs, segments)
+		}
+	}
+}
