@@ -62,7 +62,7 @@ func TestReadOnlyCredentialsGoThroughMaster(t *testing.T) {
 
 func TestRangeRequestReadsOnlyItsRangeFromS3(t *testing.T) {
 	f, bucket := newS3Fixture(t)
-	id := f.run("alice", `{"command":"seq 100000 | tee numbers"}`)
+	id := f.run("alice", `{"run":"seq 100000 | tee numbers"}`)
 	var requested atomic.Value
 	bucket.Inject(func(r s3test.Request) s3test.Fault {
 		if r.Method == "GET" && blob.RefOf(r.Key).Size() > 100_000 {
