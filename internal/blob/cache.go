@@ -185,6 +185,13 @@ func (c *Cache) fill(ctx context.Context, store Store, key string, e *cacheEntry
 }
 
 func downloadTo(ctx context.Context, store Store, key string, to *os.File) error {
+	if err := downloadOnce(ctx, store, key, to); !errors.Is(err, ErrMismatch) {
+		return err
+	}
+	return downloadOnce(ctx, store, key, to) // the damage may have happened in transit
+}
+
+func downloadOnce(ctx context.Context, store Store, key string, to *os.File) error {
 	r, err := store.Open(ctx, key)
 	if err != nil {
 		return err

@@ -191,6 +191,13 @@ func TestCache(t *testing.T) {
 		t.Fatal(err)
 	}
 	check("damaged file", 1, "one")
+	b.alter = func(_ context.Context, n int32, r io.Reader) io.Reader {
+		if n == 1 {
+			return strings.NewReader("fouR")
+		}
+		return r
+	}
+	check("damage in transit", 2, "four")
 
 	f, err := os.Create(filepath.Join(t.TempDir(), "copy"))
 	if err != nil {

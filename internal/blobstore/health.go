@@ -65,7 +65,7 @@ func (h StoreHealth) Failing() bool {
 	return h.State != "" && h.State != StateOK && h.State != StateUnknown
 }
 
-// Unreadable reports whether downloads fail, too.
+// Unreadable reports whether downloads also fail.
 func (h StoreHealth) Unreadable() bool { return h.State == StateMissing || h.State == StateUnavailable }
 
 // A serverRecord is the data of a master's znode under serversPath.

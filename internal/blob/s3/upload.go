@@ -117,13 +117,15 @@ func (u multipartUpload) putParts(ctx context.Context, size int64, r io.Reader) 
 	}
 	parts := make([]minio.CompletePart, (size-1)/partSize+1)
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(partsInFlight)
+	inFlight := make(chan struct{}, partsInFlight) // includes the part that is being read
 	for i := range parts {
+		inFlight <- struct{}{}
 		body, err := u.readChunk(ctx, r, min(partSize, size-int64(i)*partSize))
 		if err != nil {
 			return nil, cmp.Or(g.Wait(), err)
 		}
 		g.Go(func() error {
+			defer func() { <-inFlight }()
 			defer body.release()
 			options := minio.PutObjectPartOptions{Md5Base64: body.md5, Sha256Hex: body.sha256, DisableContentSha256: true}
 			return u.retry(ctx, func(c *minio.Core) error {

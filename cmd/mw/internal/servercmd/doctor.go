@@ -109,6 +109,9 @@ func diagnose(c *cli.Context) (report doctor.Report, at string, err error) {
 	}
 	defer client.Close()
 	diagnosis, err := client.Diagnose(c.Context)
+	if errors.Is(err, api.ErrNoRoute) {
+		err = errors.New("the master is too old to run the checks; upgrade it, or run mw doctor with an access file")
+	}
 	return doctor.Report(diagnosis), login.URL, err
 }
 

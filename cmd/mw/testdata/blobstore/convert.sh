@@ -26,7 +26,15 @@ if on me 'mw store adopt' 2>> me.log; then fail 'a client has adopted the store'
 on me 'mw audit' | grep 'store set' > /dev/null
 
 # The artifacts go with their task.
+artifacts() {
+	if [ $BACKEND = s3 ]; then
+		on s3 'weed shell -master 127.0.0.1:9333 <<< "fs.meta.save -v -o listing /buckets" 2>&1'
+	else
+		find m -type f
+	fi | sed -En '\,/mw-.*/tasks/.*[0-9a-f]{64},p'
+}
+[ -n "$(artifacts)" ] || fail 'the store has no artifacts'
 on me "mw rm $id" 2>> me.log
 on m 'mw store gc' >> me.log
-left=$(find m s3 -path '*/mw-*/tasks/*' -type f)
+left=$(artifacts)
 [ -z "$left" ] || fail "garbage is left: $left"
