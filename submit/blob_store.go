@@ -15,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/filetree"
+	"github.com/mwqueue/mw/internal/spool"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
 )
@@ -173,6 +174,17 @@ func (c *Client) copyOutput(ctx context.Context, a task.Attempt, stream Stream, 
 		return nil
 	}
 	return explainSpooled(a, err)
+}
+
+// fetchKeptOrSpooled copies a finished attempt's output from its worker. Output that the worker has pruned may
+// still be in its spool.
+func (h *Handle) fetchKeptOrSpooled(ctx context.Context, r Result, stream Stream, out *output.Copy) error {
+	err := h.fetchEnded(ctx, r, output.Path(h.id, r.Attempts, stream), out)
+	ref, start := storedStream(r.Last, stream)
+	if a := r.Last.Artifacts; a.Spooled && ref.Valid() && start == 0 && errors.Is(err, output.ErrNotKept) {
+		return h.fetchEnded(ctx, r, spool.URLPath+blobstore.ArtifactKey(a, ref), out)
+	}
+	return err
 }
 
 // spoolCheckTime is how long a client waits for the store if a worker probably has the same data.

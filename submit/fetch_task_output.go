@@ -78,7 +78,7 @@ func (h *Handle) outputFrom(ctx context.Context, r Result, stream Stream, has st
 	if has.at < start {
 		justEnded := time.Since(r.Ended) < time.Minute
 		err = h.c.copyOutput(ctx, r.Last, stream, out, func() error {
-			return h.c.outputs.Insist(ctx, h.id, out, justEnded, func() error { return h.fetchEnded(ctx, r, output.Path(h.id, r.Attempts, stream), out) })
+			return h.c.outputs.Insist(ctx, h.id, out, justEnded, func() error { return h.fetchKeptOrSpooled(ctx, r, stream, out) })
 		})
 		if out.Err != nil {
 			return out.Err

@@ -21,6 +21,7 @@ import (
 	"github.com/mwqueue/mw/internal/gopool"
 	"github.com/mwqueue/mw/internal/retries/lookup"
 	"github.com/mwqueue/mw/internal/seal"
+	"github.com/mwqueue/mw/internal/spool"
 	"github.com/mwqueue/mw/internal/step"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/worker/cgroup"
@@ -268,6 +269,7 @@ func (w *Worker) serveDirect(ctx context.Context) (stop func()) {
 	w.directIP, _, _ = net.SplitHostPort(listener.Addr().String())
 	var wg sync.WaitGroup
 	routes := w.routes()
+	routes[spool.URLPath] = w.blobs.spool
 	routes[machine.Path] = output.JSON(w.describe)
 	wg.Go(func() { w.dir.outputs.Serve(ctx, listener, true, routes) })
 	return func() {
