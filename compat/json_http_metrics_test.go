@@ -142,7 +142,7 @@ func (q sampleQueue) observe(t *testing.T) nameSet {
 var stateFields = []string{"state", "status", "outcome", "event", "exit"}
 
 // variableKeys matches the JSON paths that depend on the machine or on a random ID.
-var variableKeys = regexp.MustCompile(`worker-[0-9a-f]{8}|\.offers`)
+var variableKeys = regexp.MustCompile(`worker-[0-9a-f]{8}|\.offers|\.cpu_ms|\.env\.[A-Z_]{2,}`)
 
 // addJSON adds the path and type of every field in value. For the fields in withValues, it adds the value too.
 func (s nameSet) addJSON(source, path string, value any, withValues []string) {

@@ -56,7 +56,7 @@ func testQueueFeatures(t *testing.T, r recorded) {
 	show("submit", "--detach", "--name", "future", "--unique", "future", "--at", "2100-01-01T00:00:00Z", "true")
 	r.compare(t, "features-output.txt", report.String())
 
-	timeDependent := []string{"next", "seconds", "worker", "assigned", "waiting", "used"}
+	timeDependent := []string{"next", "seconds", "worker", "assigned", "waiting", "used", "cpu_ms", "peak_memory"}
 	r.compareJSON(t, "features-views.jsonl", withoutFields(t, timeDependent,
 		mw(t, c, "results", "-o", "jsonl", id("array"))+
 			mw(t, c, "results", "-o", "jsonl", id("unfinished array"))+
