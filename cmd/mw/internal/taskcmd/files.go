@@ -28,8 +28,8 @@ func FilesCommand() *cli.Command {
 directory (artifacts) are kept in the blob store, or else on the worker.
 
 mw files lists these files. With -C, it downloads them into DIR and preserves
-their permissions. It never writes outside DIR. If any of the files already
-exists, nothing is written unless you pass --overwrite.
+their permissions, modification times and links. It never writes outside DIR. If
+any of the files already exists, nothing is written unless you pass --overwrite.
 
 Examples:
    mw files 42
