@@ -88,7 +88,7 @@ func (j jobRunner) loadResult(ctx context.Context, a task.Attempt) ([]byte, erro
 	blobs := blobstore.NewClient(func(context.Context) (*coordinator.Session, error) { return j.s, nil }, j.servers)
 	defer blobs.Close()
 	if a.ResultBytes > 0 {
-		reader := dependency.Reader{Tasks: j.s, Blobs: blobs}
+		reader := dependency.Reader{Tasks: j.s, Session: j.s, Blobs: blobs}
 		if err := reader.CheckUploaded(ctx, a, a.Artifacts.Result); err != nil {
 			return nil, err
 		}

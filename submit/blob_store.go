@@ -202,7 +202,8 @@ func (c *Client) mayBeSpooled(ctx context.Context, a task.Artifacts, ref string)
 // explainSpooled adds the probable reason to the error about a missing blob.
 func explainSpooled(a task.Attempt, err error) error {
 	if a.Artifacts.Spooled && errors.Is(err, blob.ErrNotFound) {
-		return fmt.Errorf("%w: it was spooled for worker %s during an outage, and has not been uploaded yet", err, task.InstanceName(a.Worker))
+		return fmt.Errorf("%w: it was spooled during an outage, and has not been uploaded yet; it is lost unless worker %s "+
+			"(for a remote worker, its master) still has it on disk", err, task.InstanceName(a.Worker))
 	}
 	return err
 }

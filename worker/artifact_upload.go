@@ -3,14 +3,11 @@ package worker
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/internal/ctxtime"
@@ -22,17 +19,11 @@ import (
 // An attempt is reported only after its artifacts are in the blob store or in the spool. The files and the
 // large result of a successful attempt must be in the store, because its dependents need them even if this
 // worker dies. Such an attempt stays parked until then, or until the task is cancelled or expires, or the
-// worker stops.
+// worker stops. An at-most-once task cannot run again, so a stopping worker spools its artifacts instead.
 
 const (
 	// The history keeps output and results up to these sizes, so they need no upload.
 	historyOutput, historyResult = 512, 1 << 10
-
-	// failedUploadTime is how long other artifacts wait for an unavailable store if they exceed the spool.
-	failedUploadTime = time.Minute
-
-	// maxUploadPause is the longest pause between the uploads of a parked attempt.
-	maxUploadPause = 10 * time.Second
 
 	// lastUploadTime is the time for an upload that starts after its attempt was stopped.
 	lastUploadTime = 3 * time.Second
@@ -123,10 +114,11 @@ type artifactSet struct {
 	name     string // for messages
 	required bool   // the attempt cannot succeed while they are only in the spool
 	manifest blob.Ref
+	links    map[blob.Ref]*spool.Link // the blobs that stay in the output directory
 }
 
 // storeArtifacts uploads or spools the blobs that the collect function adds, and reports whether it
-// succeeded. Otherwise it records the reason in r. The collect function may set the manifest.
+// succeeded. Otherwise it records the reason in r. The collect function may set the manifest and the links.
 func (w *Worker) storeArtifacts(live context.Context, a *attempt, r *task.Attempt, set *artifactSet, collect func(context.Context, upload) error) bool {
 	ctx, cancel := w.uploadContext(live, a)
 	defer cancel()
@@ -139,20 +131,20 @@ func (w *Worker) storeArtifacts(live context.Context, a *attempt, r *task.Attemp
 	}
 	if err == nil && len(blobs) > 0 {
 		defer w.parkDuringUpload(a, blobs.size())()
-		err = w.deliver(ctx, a, r, blobs.items(namespace, set.manifest), set.required && r.Outcome == task.OutcomeDone)
+		err = w.deliver(ctx, a, r, set, blobs.items(namespace, set.manifest))
 	}
 	if err == nil {
 		r.Artifacts.Namespace = namespace
 		return true
 	}
-	if ctx.Err() != nil && r.Outcome == task.OutcomeDone {
-		r.Outcome = outcomeOf(context.Cause(ctx))
+	if ctx.Err() != nil && r.Outcome == task.OutcomeDone && (set.required || !a.spec.AtMostOnce) {
+		w.abortSuccess(a, r, set, context.Cause(ctx))
 	}
 	if errors.Is(err, blobstore.ErrOverBudget) {
 		what += " (" + blobstore.SizeText(blobs.size()) + ")"
 	}
 	if !errors.Is(err, blobstore.ErrNoStore) {
-		r.Warning = strings.TrimPrefix(fmt.Sprintf("%s; %s not uploaded: %.500s", r.Warning, what, err), "; ")
+		addUploadWarning(r, "%s not uploaded: %.500s", what, err)
 	}
 	return false
 }
@@ -165,39 +157,6 @@ func (b *blobAccess) refusal(ctx context.Context, size int64) error {
 		return err
 	}
 	return nil
-}
-
-// deliver uploads an attempt's blobs. Unless they are required, it may spool them instead.
-func (w *Worker) deliver(ctx context.Context, a *attempt, r *task.Attempt, items []spool.Item, required bool) error {
-	s := w.blobs.spool
-	if !required && (s.HasRoom(items) || s.State().Err != nil) {
-		spooled, err := s.Deliver(ctx, items)
-		r.Artifacts.Spooled = r.Artifacts.Spooled || spooled
-		if errors.Is(err, spool.ErrFull) {
-			err = fmt.Errorf("%w; a larger \"mw worker --output-total\" enlarges the spool", err)
-		}
-		return err
-	}
-	pause := coordinator.Backoff{First: time.Second, Most: maxUploadPause}
-	for began, warned := time.Now(), false; ; warned = true {
-		err := s.Send(ctx, items)
-		_, unreadable := errors.AsType[*blob.SourceError](err)
-		switch {
-		case err == nil || unreadable || ctx.Err() != nil || errors.Is(err, blobstore.ErrNoStore):
-			return err
-		case !required && time.Since(began) > failedUploadTime:
-			return err
-		case required && !a.expires.IsZero() && time.Now().After(a.expires):
-			r.Outcome = task.OutcomeExpired
-			return err
-		}
-		if w.blobs.parked.setError(err) && !warned {
-			w.cfg.Log.Warn().Str("task", string(a.displayID())).Err(err).Msg("cannot upload artifacts to the blob store; retrying")
-		}
-		if pause.Wait(ctx) != nil {
-			return err
-		}
-	}
 }
 
 // storeFiles uploads the files that a command left in its scratch directory, and keeps a copy on the
@@ -246,13 +205,14 @@ func (w *Worker) storeOutput(live context.Context, a *attempt, r *task.Attempt) 
 	}
 	var refs struct{ stdout, stderr, result blob.Ref }
 	var stdoutStart, stderrStart int64
-	set := &artifactSet{name: "output", required: len(r.Result) > task.MaxResult}
+	set := &artifactSet{name: "output", required: len(r.Result) > task.MaxResult, links: make(map[blob.Ref]*spool.Link)}
+	outcome := r.Outcome
 	if w.blobs.hasStore(live) && w.storeArtifacts(live, a, r, set, func(ctx context.Context, u upload) (err error) {
 		if r.StdoutBytes > stdoutKept {
-			refs.stdout, stdoutStart, err = w.addStream(ctx, u, a, "stdout", r.Stdout, r.StdoutBytes)
+			refs.stdout, stdoutStart, err = set.addStream(ctx, u, w.dir.outputs.Path(a.output(), "stdout"), r.Stdout, r.StdoutBytes)
 		}
 		if r.StderrBytes > stderrKept && err == nil {
-			refs.stderr, stderrStart, err = w.addStream(ctx, u, a, "stderr", r.Stderr, r.StderrBytes)
+			refs.stderr, stderrStart, err = set.addStream(ctx, u, w.dir.outputs.Path(a.output(), "stderr"), r.Stderr, r.StderrBytes)
 		}
 		if len(r.Result) > resultKept && err == nil {
 			refs.result, err = u.add(ctx, blob.Bytes(r.Result))
@@ -267,6 +227,9 @@ func (w *Worker) storeOutput(live context.Context, a *attempt, r *task.Attempt) 
 			r.ResultBytes = size
 			return
 		}
+		if r.Outcome != outcome { // the upload was stopped, so the size is not the cause
+			return
+		}
 		r.Error = strings.TrimPrefix(r.Error+"; "+errLongResult(int64(size), task.MaxResult).Error(), "; ")
 		if r.Outcome == task.OutcomeDone {
 			r.Outcome, r.Permanent = task.OutcomeFailed, true
@@ -275,31 +238,18 @@ func (w *Worker) storeOutput(live context.Context, a *attempt, r *task.Attempt) 
 }
 
 // addStream adds the part of an output stream that the worker has, and returns that part's offset.
-func (w *Worker) addStream(ctx context.Context, u upload, a *attempt, stream string, tail []byte, total int64) (ref blob.Ref, start int64, err error) {
-	source, start := blob.Bytes(tail), total-int64(len(tail))
-	if start > 0 {
-		path := w.dir.outputs.Path(a.output(), stream)
+func (s *artifactSet) addStream(ctx context.Context, u upload, path string, tail []byte, total int64) (ref blob.Ref, start int64, err error) {
+	if start = total - int64(len(tail)); start > 0 {
 		if f, err := os.Open(path); err == nil {
-			offset := guard.Start(f)
+			link := &spool.Link{Path: path, Offset: guard.Start(f)}
 			_ = f.Close()
-			source, start = fileSection(path, offset, total-offset), offset
+			ref, err = u.add(ctx, link.Source(total-link.Offset))
+			s.links[ref] = link
+			return ref, link.Offset, err
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			return "", 0, err
 		}
 	}
-	ref, err = u.add(ctx, source)
+	ref, err = u.add(ctx, blob.Bytes(tail))
 	return ref, start, err
-}
-
-func fileSection(path string, offset, length int64) blob.Source {
-	return func() (io.ReadCloser, error) {
-		f, err := os.Open(path)
-		if err != nil {
-			return nil, err
-		}
-		return struct {
-			io.Reader
-			io.Closer
-		}{io.NewSectionReader(f, offset, length), f}, nil
-	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/blob"
 	"github.com/mwqueue/mw/internal/ctxtime"
 )
@@ -56,6 +57,12 @@ func (c *Client) Verify(ctx context.Context) ([]Fault, Verified, error) {
 	if v.spooling, err = c.spoolingWorkers(ctx); err != nil {
 		return nil, Verified{}, err
 	}
+	if err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
+		v.isFailing, err = IsRecovering(ctx, s, 0)
+		return err
+	}); err != nil {
+		return nil, Verified{}, err
+	}
 	faults, err := v.checkAll(ctx, roots)
 	if err == nil {
 		faults, err = v.addIncompleteArrays(ctx, faults, roots)
@@ -80,8 +87,9 @@ func (c *Client) Verify(ctx context.Context) ([]Fault, Verified, error) {
 
 // A verification is the state of one call of [Client.Verify].
 type verification struct {
-	store    blob.Store
-	spooling map[string]bool // the names of the workers that have pending uploads
+	store     blob.Store
+	spooling  map[string]bool // the names of the workers that have pending uploads
+	isFailing bool            // the store refuses uploads, so the masters may also have some
 
 	mu       sync.Mutex                           // protects the fields below
 	checks   map[checkKey]func() ([]Fault, error) // each function runs once, however many tasks share its blob
@@ -119,7 +127,7 @@ func (v *verification) checkAll(ctx context.Context, references []typedReference
 			found, err := v.checkOnce(ctx, checkKey{r.Key, r.kind})
 			for _, f := range found {
 				f.Referrer, f.Content = r.Referrer, strings.TrimSpace(r.Content+" "+f.Content)
-				if f.Problem == problemMissing && v.spooling[r.spooledOn] {
+				if f.Problem == problemMissing && (v.spooling[r.spooledOn] || v.isFailing && r.spooledOn != "") {
 					f.Problem = ProblemPending
 				}
 				faults[i] = append(faults[i], f)

@@ -1,6 +1,7 @@
 package dependency
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,7 +14,7 @@ import (
 // ErrNotUploaded reports that the data of a dependency is still in a spool. The dependent must wait.
 var ErrNotUploaded = errors.New("the data of a dependency has not been uploaded yet")
 
-// spoolGrace is how long after its attempt a spooled blob is expected even if its worker is gone.
+// spoolGrace is how long after its attempt, or after an outage, a spooled blob is expected even if its worker is gone.
 const spoolGrace = 15 * time.Minute
 
 // CheckUploaded returns [ErrNotUploaded] if the store lacks one of an attempt's blobs, but may still receive it.
@@ -28,6 +29,9 @@ func (d Reader) CheckUploaded(ctx context.Context, r task.Attempt, ref string) e
 	pending := fmt.Errorf("%w by worker %s", ErrNotUploaded, name)
 	if time.Since(r.Ended) < spoolGrace {
 		return pending
+	}
+	if recovering, err := blobstore.IsRecovering(ctx, d.Session, spoolGrace); recovering || err != nil {
+		return cmp.Or(err, pending)
 	}
 	instances, _, err := d.Tasks.Children(ctx, task.WorkersPath)
 	for _, instance := range instances {

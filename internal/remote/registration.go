@@ -59,8 +59,8 @@ type Service struct {
 
 // NewService returns a service. With access files, the sessions need the master role. The servers are
 // the addresses of ZooKeeper. The caller must call [Service.Close].
-func NewService(sessions *coordinator.Client, blobs *blobstore.Client, servers []string, log zerolog.Logger) *Service {
-	return &Service{sessions: sessions, blobs: blobs, store: newStoreAccess(blobs, log), servers: servers, registering: make(chan struct{}, 1)}
+func NewService(sessions *coordinator.Client, blobs *blobstore.Client, servers []string, spoolDir string, log zerolog.Logger) *Service {
+	return &Service{sessions: sessions, blobs: blobs, store: newStoreAccess(blobs, spoolDir, log), servers: servers, registering: make(chan struct{}, 1)}
 }
 
 func invalidf(format string, args ...any) error {

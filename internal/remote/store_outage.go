@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// spoolBytes limits the output of remote workers that a master keeps in memory during an outage.
-	spoolBytes = 256 << 20
+	// spoolBytes limits the output of remote workers that a master keeps on disk during an outage.
+	spoolBytes = 1 << 30
 
 	// resultStallLimit is how long a request waits for a store that makes no progress with a large result.
 	resultStallLimit = 15 * time.Second
@@ -36,26 +36,47 @@ const (
 // storeAccess keeps an outage of the blob store from delaying the jobs that do not need the store. It is safe
 // for concurrent use.
 type storeAccess struct {
-	reads   *blobstore.ReadBreaker
-	spool   *spool.Spool
-	failure atomic.Pointer[uploadFailure]
-	log     zerolog.Logger
+	reads *blobstore.ReadBreaker
+	spool *spool.Spool
+	log   zerolog.Logger
+
+	sendFailure, spoolFailure atomic.Pointer[uploadFailure] // of required and other uploads
 
 	starting sync.Once // the first outage starts the goroutines, and Service.Close ends them
 	stop     func()
 	running  sync.WaitGroup
 }
 
-// An uploadFailure makes further uploads of results fail immediately for a while.
+// An uploadFailure makes further uploads fail immediately for a while.
 type uploadFailure struct {
 	err   error
 	until time.Time
 }
 
-func newStoreAccess(blobs *blobstore.Client, log zerolog.Logger) *storeAccess {
-	return &storeAccess{
-		reads: blobstore.NewReadBreaker(blobs, func() {}), log: log, stop: func() {},
-		spool: spool.New(spool.Config{Limit: spoolBytes, Store: blobs.Store(time.Second), Log: log}),
+// newStoreAccess resumes the uploads that a master has left in the directory.
+func newStoreAccess(blobs *blobstore.Client, dir string, log zerolog.Logger) *storeAccess {
+	s := &storeAccess{reads: blobstore.NewReadBreaker(blobs, func() {}), log: log, stop: func() {}}
+	cfg := spool.Config{Dir: dir, Limit: spoolBytes, Store: blobs.Store(time.Second), Log: log, Scope: s.spoolScope}
+	var err error
+	if s.spool, err = spool.Open(cfg); err != nil {
+		log.Warn().Err(err).Msg("cannot open the spool for the output of remote workers; set MW_DATA to a writable directory")
+		s.spool = spool.New(cfg)
+	}
+	if s.spool.State().Blobs > 0 {
+		s.startRecovery()
+	}
+	return s
+}
+
+// spoolScope keeps the output of another cluster's tasks out of this cluster's store.
+func (s *storeAccess) spoolScope(ctx context.Context) string {
+	for {
+		if settings, err := s.reads.Settings(ctx); err == nil && settings.URL == "" {
+			return ""
+		}
+		if scope, err := s.reads.Namespace(ctx, ""); err == nil || ctxtime.Sleep(ctx, time.Second) != nil {
+			return scope
+		}
 	}
 }
 
@@ -81,26 +102,29 @@ func (v *Service) Close() {
 	s.stop()
 	s.running.Wait()
 	if left.Blobs > 0 {
-		s.log.Error().Int("count", left.Blobs).Err(left.Err).Msg("dropped output of remote workers that the blob store has not accepted")
+		s.log.Warn().Int("count", left.Blobs).Err(left.Err).
+			Msg("some output of remote workers is not in the blob store yet; start a master with the same MW_DATA to upload it")
 	}
 }
 
 // deliver uploads the items. Unless they are required, it may spool them instead.
 func (s *storeAccess) deliver(ctx context.Context, items []spool.Item, required bool) (spooled bool, err error) {
-	if !required {
-		if spooled, err = s.spool.Deliver(ctx, items); spooled {
-			s.startRecovery()
-		}
-		return spooled, err
+	began, failure := time.Now(), &s.spoolFailure
+	if required {
+		failure = &s.sendFailure
 	}
-	began := time.Now()
-	if f := s.failure.Load(); f != nil && began.Before(f.until) {
+	if f := failure.Load(); f != nil && began.Before(f.until) {
 		return false, f.err
 	}
-	if err = s.spool.SendPromptly(ctx, items, resultStallLimit); err != nil && ctx.Err() == nil {
-		s.failure.Store(&uploadFailure{err, time.Now().Add(min(4*time.Since(began), time.Minute))})
+	if required {
+		err = s.spool.SendPromptly(ctx, items, resultStallLimit)
+	} else if spooled, err = s.spool.Deliver(ctx, items); spooled {
+		s.startRecovery()
 	}
-	return false, err
+	if err != nil && ctx.Err() == nil {
+		failure.Store(&uploadFailure{err, time.Now().Add(min(4*time.Since(began), time.Minute))})
+	}
+	return spooled, err
 }
 
 // noteOutage reports whether the store has kept a job's inputs from loading. An outage stops further downloads.

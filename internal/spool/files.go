@@ -2,6 +2,7 @@ package spool
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -17,13 +18,22 @@ import (
 )
 
 // Each blob is one file, named NUMBER_KIND_KEY. The number has 16 hex digits and gives the upload order.
-// The kind is "blob" or "manifest". The key has "+" in place of "/". A file that a crash has left
-// incomplete does not match its key, and is deleted.
+// The kind is "blob", "manifest" or "link". The key has "+" in place of "/". A file gets its name when it is
+// complete, because another process may read the directory.
+
+const (
+	partialPrefix = "partial-"
+
+	// maxPartialAge is the age at which an incomplete file counts as the remains of a crash.
+	maxPartialAge = time.Hour
+)
 
 func fileName(number uint64, item Item) string {
 	kind := "blob"
 	if item.IsManifest {
 		kind = "manifest"
+	} else if item.Link != nil {
+		kind = "link"
 	}
 	return fmt.Sprintf("%016x_%s_%s", number, kind, strings.ReplaceAll(item.Key, "/", "+"))
 }
@@ -34,12 +44,18 @@ func parseFileName(name string) (number uint64, item Item, ok bool) {
 	kind, key, _ := strings.Cut(rest, "_")
 	number, err := strconv.ParseUint(digits, 16, 63)
 	item = Item{Key: strings.ReplaceAll(key, "+", "/"), IsManifest: kind == "manifest"}
+	if kind == "link" {
+		item.Link = new(Link) // the file holds the target
+	}
 	isKey := blob.ValidPath(item.Key) && blob.RefOf(item.Key).Valid()
 	return number, item, err == nil && isKey && fileName(number, item) == name
 }
 
 func fileEntry(item Item, path string, added time.Time) *entry {
 	item.Source = func() (io.ReadCloser, error) { return os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW, 0) }
+	if item.Link != nil {
+		item.Source = func() (io.ReadCloser, error) { return openLink(path, blob.RefOf(item.Key).Size()) }
+	}
 	return &entry{Item: item, path: path, added: added}
 }
 
@@ -50,15 +66,21 @@ func (s *Spool) load() error {
 		return nil
 	}
 	for _, f := range files {
+		info, err := f.Info()
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		} else if err != nil {
+			return err
+		}
+		path := filepath.Join(s.cfg.Dir, f.Name())
+		if strings.HasPrefix(f.Name(), partialPrefix) && time.Since(info.ModTime()) > maxPartialAge {
+			_ = os.Remove(path)
+		}
 		number, item, ok := parseFileName(f.Name())
 		if !ok || !f.Type().IsRegular() {
 			continue
 		}
-		info, err := f.Info()
-		if err != nil {
-			return err
-		}
-		s.queue = append(s.queue, fileEntry(item, filepath.Join(s.cfg.Dir, f.Name()), info.ModTime()))
+		s.queue = append(s.queue, fileEntry(item, path, info.ModTime()))
 		s.bytes, s.next = s.bytes+cost(item), number+1
 	}
 	return err
@@ -74,10 +96,7 @@ func (s *Spool) copyAll(first uint64, items []Item) (entries []*entry, err error
 		}
 		entries = append(entries, e)
 	}
-	if s.cfg.Dir != "" {
-		err = cmp.Or(syncDir(s.cfg.Dir), syncDir(filepath.Dir(s.cfg.Dir)))
-	}
-	if err != nil {
+	if err := cmp.Or(syncDir(s.cfg.Dir), syncDir(filepath.Dir(s.cfg.Dir))); err != nil {
 		removeFiles(entries)
 		return nil, err
 	}
@@ -85,31 +104,38 @@ func (s *Spool) copyAll(first uint64, items []Item) (entries []*entry, err error
 }
 
 func (s *Spool) copyOne(number uint64, item Item) (*entry, error) {
-	source, err := item.Source()
-	if err != nil {
-		return nil, err
-	}
-	defer source.Close()
-	content := blob.Verify(source, blob.RefOf(item.Key))
 	if s.cfg.Dir == "" {
-		data, err := io.ReadAll(content)
-		item.Source = blob.Bytes(data)
-		return &entry{Item: item, added: time.Now()}, err
+		return nil, errors.New("there is no directory for a spool")
 	}
 	if err := os.MkdirAll(s.cfg.Dir, 0o700); err != nil {
 		return nil, err
 	}
-	path := filepath.Join(s.cfg.Dir, fileName(number, item))
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	f, err := os.CreateTemp(s.cfg.Dir, partialPrefix)
 	if err != nil {
 		return nil, err
 	}
-	_, err = io.Copy(f, content)
-	if err = cmp.Or(err, f.Sync(), f.Close()); err != nil {
-		_ = os.Remove(path)
+	path := filepath.Join(s.cfg.Dir, fileName(number, item))
+	if err = cmp.Or(writeItem(f, item), f.Sync(), f.Close()); err == nil {
+		err = os.Rename(f.Name(), path)
+	}
+	if err != nil {
+		_ = os.Remove(f.Name())
 		return nil, err
 	}
 	return fileEntry(item, path, time.Now()), nil
+}
+
+func writeItem(w io.Writer, item Item) error {
+	if item.Link != nil {
+		return json.NewEncoder(w).Encode(item.Link)
+	}
+	source, err := item.Source()
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	_, err = io.Copy(w, blob.Verify(source, blob.RefOf(item.Key)))
+	return err
 }
 
 func syncDir(dir string) error {
@@ -127,9 +153,7 @@ func syncDir(dir string) error {
 // removeFiles deletes the entries' copies, and returns the space that they took.
 func removeFiles(entries []*entry) (bytes int64) {
 	for _, e := range entries {
-		if e.path != "" {
-			_ = os.Remove(e.path) // a file that stays is uploaded again after a restart
-		}
+		_ = os.Remove(e.path) // a file that stays is uploaded again after a restart
 		bytes += cost(e.Item)
 	}
 	return bytes

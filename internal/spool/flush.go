@@ -56,7 +56,9 @@ func (s *Spool) flush(ctx context.Context, batch []*entry) bool {
 	case damaged && len(batch) > 1: // find the damaged entry
 		return s.flush(ctx, batch[:len(batch)/2]) && s.flush(ctx, batch[len(batch)/2:])
 	case damaged:
-		s.cfg.Log.Warn().Str("path", batch[0].path).Err(err).Msg("dropped a damaged file from the spool")
+		if has, _ := s.cfg.Store.Has(ctx, batch[0].Key); !has { // another process may have uploaded the file
+			s.cfg.Log.Error().Str("path", batch[0].path).Err(err).Msg("a spooled blob is lost, because its file is missing or damaged")
+		}
 	case err != nil:
 		s.postpone(batch[0], err)
 		return false

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -25,11 +24,12 @@ import (
 // A cluster has a master and a store, and runs in virtual time.
 type cluster struct {
 	*submit.Client
-	t       *testing.T
-	at      coordinator.Config
-	store   *faultyStore
-	dir     string // of the worker
-	running sync.WaitGroup
+	t          *testing.T
+	at         coordinator.Config
+	store      *faultyStore
+	dir        string // of the worker
+	stopWorker func()
+	running    sync.WaitGroup
 }
 
 func newCluster(t *testing.T) *cluster {
@@ -61,14 +61,19 @@ func (c *cluster) startWorker(cfg worker.Config, drain <-chan struct{}) <-chan s
 	cfg.Coordinator, cfg.Listener, cfg.Name, cfg.Dir = c.at, zktest.NewListener(), "w", c.dir
 	cfg.Slots, cfg.Offers = 1, task.Amounts{"license": 1}
 	cfg.Handlers = map[string]worker.Handler{
-		"print":  func(context.Context, worker.Task) ([]byte, error) { return text, nil },
-		"fail":   func(context.Context, worker.Task) ([]byte, error) { return text, errors.New("failed") },
+		"print": func(context.Context, worker.Task) ([]byte, error) { return text, nil },
+		"fail":  func(context.Context, worker.Task) ([]byte, error) { return text, errors.New("failed") },
+		"list": func(_ context.Context, t worker.Task) ([]byte, error) {
+			return nil, t.SetResult(fmt.Appendf(nil, `["a",%*s]`, task.MaxResult, `"b"`))
+		},
 		"medium": result(2 << 10), "large": result(task.MaxResult + 1),
 	}
 	w, exited := must(worker.New(cfg)), make(chan struct{})
+	ctx, cancel := context.WithCancel(c.t.Context())
+	c.stopWorker = func() { cancel(); <-exited }
 	c.running.Go(func() {
 		defer close(exited)
-		_ = w.Run(c.t.Context(), drain)
+		_ = w.Run(ctx, drain)
 	})
 	return exited
 }
@@ -218,18 +223,5 @@ func TestDependentWaitsForASpooledResult(t *testing.T) {
 		c.finish(c.submit(task.Spec{Handler: "print"}), task.StatusDone, time.Second)
 		c.store.set(nil)
 		c.finish(dependent, task.StatusDone, 10*time.Second)
-	})
-}
-
-func TestTaskFinishesWithAWarningIfTheSpoolIsFull(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
-		c.startWorker(worker.Config{OutputTotal: 64 << 10}, nil)
-		c.store.set(refusing)
-		c.finish(c.submit(task.Spec{Handler: "print"}), task.StatusDone, 5*time.Second)
-		last := c.finish(c.submit(task.Spec{Handler: "print"}), task.StatusDone, time.Second).Last
-		if !strings.Contains(last.Warning, "the spool is full") || last.Artifacts != (task.Artifacts{}) {
-			t.Errorf("warning = %q, artifacts = %+v", last.Warning, last.Artifacts)
-		}
 	})
 }

@@ -23,7 +23,7 @@ import (
 
 // Config configures a [Spool].
 type Config struct {
-	Dir   string // created when it is needed; if empty, the blobs stay in memory
+	Dir   string // created when it is needed; several processes may share it
 	Limit int64  // in bytes
 	Store blob.Store
 	Log   zerolog.Logger
@@ -43,6 +43,9 @@ type Item struct {
 
 	// IsManifest delays the upload until the earlier items are in the store.
 	IsManifest bool
+
+	// Link, if not nil, is spooled instead of a copy. A manifest cannot have a link.
+	Link *Link
 }
 
 // ErrFull reports that an upload does not fit into the spool.
@@ -72,14 +75,14 @@ type Spool struct {
 	err   error
 }
 
-// An entry is an item whose source is the spool's own copy.
+// An entry is an item whose source is the spool's own file.
 type entry struct {
 	Item
-	path  string // empty if the copy is in memory
+	path  string
 	added time.Time
 }
 
-// New returns an empty spool. Use [Open] for a spool with a directory.
+// New returns an empty spool. Unlike [Open], it ignores the files in the directory.
 func New(cfg Config) *Spool {
 	return &Spool{cfg: cfg, added: make(chan struct{}, 1), requests: make(chan struct{}, maxRequests)}
 }
@@ -100,14 +103,18 @@ func (s *Spool) State() State {
 	return State{Blobs: len(s.queue), Bytes: s.bytes, Err: s.err}
 }
 
-// HasRoom reports whether the items would fit into the spool.
-func (s *Spool) HasRoom(items []Item) bool { return s.State().Bytes+cost(items...) <= s.cfg.Limit }
+// HasRoom reports whether the items would leave an eighth of the spool free for links and small blobs.
+func (s *Spool) HasRoom(items []Item) bool {
+	return s.State().Bytes+cost(items...) <= s.cfg.Limit-s.cfg.Limit/8
+}
 
 // cost returns the space that the items take, in whole disk blocks.
 func cost(items ...Item) (bytes int64) {
 	const block = 4096
 	for _, item := range items {
-		bytes += (blob.RefOf(item.Key).Size()/block + 1) * block
+		if bytes += block; item.Link == nil {
+			bytes += blob.RefOf(item.Key).Size() / block * block
+		}
 	}
 	return bytes
 }

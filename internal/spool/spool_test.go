@@ -95,7 +95,7 @@ func TestStoreThatIgnoresCancellationDelaysOnlyOneDelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := newFaultyStore(t)
 		store.set(func(context.Context, bool, string) error { return hanging(t.Context(), false, "") })
-		s, began := must(spool.Open(spool.Config{Limit: 1 << 20, Store: blob.Store{Backend: store}})), time.Now()
+		s, began := must(spool.Open(spool.Config{Dir: t.TempDir(), Limit: 1 << 20, Store: blob.Store{Backend: store}})), time.Now()
 		for _, content := range []string{"a", "b", "c"} {
 			must(s.Deliver(t.Context(), []spool.Item{item("t", content)}))
 		}

@@ -15,6 +15,9 @@ func TestLongRemoteWorkerDuringStoreOutage(t *testing.T) {
 	t.Parallel()
 	store := filepath.Join(t.TempDir(), "store")
 	f := newFixtureWithStore(t, store)
+	cfg := Config{SpoolDir: t.TempDir()}
+	var stop func()
+	_, f.url, stop = f.serve(cfg)
 	w := f.register(`{"name":"r","handlers":["remote"],"ttl":"1h","offers":{"license":1}}`)
 	text := "start" + strings.Repeat("x", 70_000)
 	result, output := `"outcome":"done","result":"`+text+`"`, `"outcome":"done","stdout":"`+text+`"`
@@ -44,6 +47,22 @@ func TestLongRemoteWorkerDuringStoreOutage(t *testing.T) {
 	f.expect(200, `"state":"done"`, "alice", "GET /v1/tasks/"+plain, "")
 	array := submit(`,"array":"1-1"`)
 	w.report(next(array), output)
+
+	cancelled := next(submit(""))
+	f.expect(503, "blob store", "worker", w.route("reports"), reportOf(cancelled, result))
+	f.send("alice", "POST /v1/tasks/"+cancelled.Task.Short()+"/cancel-requests", "")
+	out := must(w.fetch(t.Context(), api.Fetch{Held: []string{large.ID, cancelled.ID}, Wait: api.Duration(50 * time.Second)}))
+	if len(out.Stop) != 1 {
+		t.Fatalf("the worker must stop %v, want only the cancelled job", out.Stop)
+	}
+	w.report(cancelled, result)
+	f.expect(200, `"state":"cancelled"`, "alice", "GET /v1/tasks/"+cancelled.Task.Short(), "")
+
+	// The spool survives its master. A master without a spool leaves the output with the worker.
+	stop()
+	_, f.url, _ = f.serve(Config{})
+	f.expect(503, "no directory for a spool", "worker", w.route("reports"), reportOf(large, output))
+	_, f.url, _ = f.serve(cfg)
 
 	must(0, os.Rename(store+".unmounted", store))
 	job := next(dependent)

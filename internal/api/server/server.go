@@ -54,6 +54,10 @@ type Config struct {
 	// server as a handler must authenticate the requests.
 	Identity *auth.Token
 
+	// SpoolDir holds the output of remote workers during an outage of the blob store. Several servers may share
+	// it. Without it, jobs with output wait for the store.
+	SpoolDir string
+
 	// WorkerHTTP fetches output from workers; see [submit.Config].HTTP. Only tests set it.
 	WorkerHTTP *http.Client
 
@@ -116,7 +120,7 @@ func New(cfg Config) (*Server, error) {
 		parking:   parkingLot{resuming: make(chan struct{}, maxResuming), writers: make(map[*parkedWriter]struct{})},
 		requests:  newQuota(int64(cfg.MaxRequests), int64(cfg.MaxRequests-cfg.MaxRequests/4)),
 	}
-	s.remoteWorkers = remote.NewService(sessions, client.Blobs(), cfg.Coordinator.Servers, cfg.Log)
+	s.remoteWorkers = remote.NewService(sessions, client.Blobs(), cfg.Coordinator.Servers, cfg.SpoolDir, cfg.Log)
 	s.dashboard = dashboard.New(s.queue, sessions)
 	s.mux.HandleFunc("/", s.notFound)
 	s.mux.HandleFunc("GET "+api.OpenAPIPath, s.serveOpenAPI())

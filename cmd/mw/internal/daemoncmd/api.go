@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"os/user"
+	"path/filepath"
 	"strings"
 	"syscall"
 
@@ -43,7 +44,7 @@ func apiFlags() []cli.Flag {
 }
 
 // serveAPI starts the HTTP API and returns its URL, which is empty if the API is disabled.
-func serveAPI(c *cli.Context, servers coordinator.Config, log zerolog.Logger) (url string, stop func(), err error) {
+func serveAPI(c *cli.Context, servers coordinator.Config, dataDir string, log zerolog.Logger) (url string, stop func(), err error) {
 	addr := c.String("api-listen")
 	if addr == "none" {
 		return "", func() {}, nil
@@ -54,6 +55,9 @@ func serveAPI(c *cli.Context, servers coordinator.Config, log zerolog.Logger) (u
 	}
 	servers.Log = log.Level(max(log.GetLevel(), zerolog.ErrorLevel)) // The master's own session reports outages.
 	cfg := server.Config{Coordinator: servers, Version: cmdline.Version(c), Log: log}
+	if dataDir != "" {
+		cfg.SpoolDir = filepath.Join(dataDir, "master-spool")
+	}
 	if cfg.TLS, err = apiTLS(c, host, log); err != nil {
 		return "", nil, err
 	}
@@ -131,8 +135,8 @@ func apiTLS(c *cli.Context, host string, log zerolog.Logger) (*tls.Config, error
 
 // serveDevAPI starts the HTTP API of "mw dev" with a new administrator token, and stores that token
 // for the local user until the API stops.
-func serveDevAPI(ctx context.Context, c *cli.Context, servers coordinator.Config, log zerolog.Logger) (login connect.Login, stop func(), err error) {
-	url, stopAPI, err := serveAPI(c, servers, log)
+func serveDevAPI(ctx context.Context, c *cli.Context, servers coordinator.Config, dataDir string, log zerolog.Logger) (login connect.Login, stop func(), err error) {
+	url, stopAPI, err := serveAPI(c, servers, dataDir, log)
 	if url == "" {
 		return login, stopAPI, err
 	}

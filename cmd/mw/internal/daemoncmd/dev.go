@@ -83,7 +83,7 @@ Examples:
 			defer abort()
 			ran := make(chan error, 1)
 			go func() { ran <- q.Run(running) }() // returns when its context is done
-			api, stopAPI, err := serveDevAPI(ctx, c, q.Coordinator(), cfg.Log)
+			api, stopAPI, err := serveDevAPI(ctx, c, q.Coordinator(), cfg.Dir, cfg.Log)
 			if err != nil {
 				abort()
 				<-ran

@@ -36,8 +36,9 @@ Each master serves the HTTP API and the web UI on --api-listen. Both require a
 token from "mw token"; "mw ui" opens the UI. The UI is also available on
 --listen, with a one-time sign-in link from the master's log.
 
-A master stores nothing on disk. On SIGTERM, SIGHUP or Ctrl-C it hands over to a
-standby and exits.
+During an outage of the blob store, a master spools the output of remote workers
+below $MW_DATA. On SIGTERM, SIGHUP or Ctrl-C it hands over to a standby and
+exits.
 
 Examples:
    mw master & mw master &
@@ -73,7 +74,7 @@ Examples:
 				return err
 			}
 			defer stopMetrics()
-			url, stopAPI, err := serveAPI(c, cfg.Coordinator, cfg.Log)
+			url, stopAPI, err := serveAPI(c, cfg.Coordinator, cmdline.StateDir(), cfg.Log)
 			if err != nil {
 				return err
 			}

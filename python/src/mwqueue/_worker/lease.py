@@ -335,11 +335,14 @@ class Lease:
 
     def _defer(self, batch: list[Document]) -> None:
         """Take the large reports out of a request and send them later, so that they do not block the others."""
-        for report in batch:
-            if _size(report) > _SMALL_REPORT_BYTES:
-                delay = random.uniform(1, min(2 + len(self._held), 30))
-                asyncio.get_running_loop().call_later(delay, self.report, report)
-        batch[:] = [report for report in batch if _size(report) <= _SMALL_REPORT_BYTES]
+        later = [report for report in batch if _size(report) > _SMALL_REPORT_BYTES]
+        # Any output may have to wait if the master's spool is full.
+        later = later or [report for report in batch if report.get("stdout") or report.get("stderr")]
+        for report in later:
+            delay = random.uniform(1, min(2 + len(self._held), 30))
+            asyncio.get_running_loop().call_later(delay, self.report, report)
+        deferred = {report["id"] for report in later}
+        batch[:] = [report for report in batch if report["id"] not in deferred]
 
 
 def _size(report: Document) -> int:

@@ -1,0 +1,43 @@
+package spool
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/mwqueue/mw/internal/blob"
+)
+
+// A Link locates a blob in a file outside the spool. The blob is lost if that file is deleted before the upload.
+type Link struct {
+	Path   string `json:"path"`
+	Offset int64  `json:"offset"`
+}
+
+// Source returns the given number of bytes at the link's target.
+func (l Link) Source(size int64) blob.Source {
+	return func() (io.ReadCloser, error) {
+		f, err := os.Open(l.Path)
+		if err != nil {
+			return nil, err
+		}
+		return struct {
+			io.Reader
+			io.Closer
+		}{io.NewSectionReader(f, l.Offset, size), f}, nil
+	}
+}
+
+// openLink opens the target of the link that is stored in a file.
+func openLink(path string, size int64) (io.ReadCloser, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	var l Link
+	if err := json.Unmarshal(data, &l); err != nil {
+		return nil, fmt.Errorf("%w: %v", blob.ErrMismatch, err)
+	}
+	return l.Source(size)()
+}
