@@ -7,6 +7,7 @@
 // tests check the working tree against them:
 //
 //	api.txt           exported Go names of every importable package; see compat/api
+//	python-api.txt    names and signatures of the Python package; checked by a test in python/tests
 //	commandlines.txt  commands, flags and environment variables; checked by a test of cmd/mw
 //	interfaces.txt    JSON fields, exit codes, HTTP routes, and metrics of masters and workers
 //	operators.txt     the server's metrics, four-letter words and AdminServer fields
@@ -41,4 +42,5 @@
 // api/additions.txt, and run:
 //
 //	go test -count=1 ./compat ./compat/api -record COMMIT
+//	PYTHONPATH=python/src python3 python/tests/public_api.py > compat/testdata/COMMIT/python-api.txt
 package compat

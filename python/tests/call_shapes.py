@@ -64,7 +64,7 @@ Mode = enum.IntFlag("Mode", "READ WRITE")
 CONSTANTS = [Color.RED, Mode.READ | Mode.WRITE, Markup("a"), Path("/a"), PureWindowsPath("c:/"), range(3), "2026-01-02"]
 
 mw.register_type(Wrapped, encode=lambda wrapped: wrapped.value, decode=Wrapped)
-for cls in Charge, Refund, Price, Box, Single, Order, Markup, Color, Mode:
+for cls in Charge, Refund, Price, Box, Single, Order, Markup:
     mw.register_type(cls)
 
 

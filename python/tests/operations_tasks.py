@@ -39,10 +39,15 @@ def record(failure: mw.Failure) -> None:
 
 @mw.task
 def chatter(directory: Path, size: int = 0) -> None:
-    print("början")
+    print("början\n", end="")  # A heartbeat could separate two writes.
     announce(directory)
     wait_for(directory / "go")
     print("x" * size, "\udcff")
+
+
+@mw.task(secrets={"TOKEN": "leaked"})
+def leak(prefix: str) -> str:
+    return prefix + mw.current_job().secrets["TOKEN"]
 
 
 @mw.task

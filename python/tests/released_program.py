@@ -1,14 +1,13 @@
 """Tasks and a program that run with both mwqueue 1.1.0 and the working tree."""
 
 import functools
-import inspect
-import json
 import sys
+import threading
 from dataclasses import dataclass
 from datetime import date
+from pathlib import Path
 
 import mwqueue as mw
-import mwqueue.testing
 
 
 @dataclass
@@ -60,24 +59,23 @@ def first(orders: list[list[Order]]) -> Order:
     return orders[0][0]
 
 
-def interface():
-    """Return the public names. A function has its parameters, each with its kind and default."""
-    found = {name: getattr(module, name) for module in (mw, mwqueue.testing) for name in module.__all__}
-    for name, cls in list(found.items()):
-        if isinstance(cls, type):
-            members = [*dir(cls), *getattr(cls, "__annotations__", ())]
-            found |= {f"{name}.{m}": getattr(cls, m, None) for m in members if m[0] != "_" or m == "__init__"}
-    return {
-        name: [[p.name, p.kind, None if p.default is p.empty else repr(p.default)] for p in parameters]
-        for name, value in found.items()
-        for parameters in [inspect.signature(value).parameters.values() if inspect.isfunction(value) else ()]
-    }
+@mw.task(retries=1, backoff="1ms")
+def parent(directory):
+    """Return the IDs of all kinds of children. The first attempt writes them to a file, and never finishes."""
+    job, flow = mw.current_job(), mw.Workflow()
+    task = repeat.options(queue=job.queue + "-unserved")
+    flow.add(first, flow.map(task, flow.add(task, ORDER).output).output)
+    calls = [each.submit(ORDER) for each in (task, task, task.options(at_most_once=True), task.options(key=job.queue))]
+    ids = [handle.id for handle in (*calls, task.map([ORDER]), flow.submit())]
+    if job.attempt == 1:
+        Path(directory, "new").write_text(" ".join(ids))
+        Path(directory, "new").rename(Path(directory, "ids"))
+        threading.Event().wait()
+    return ids
 
 
 if __name__ == "__main__":
     match sys.argv[1:]:
-        case ["interface"]:
-            print(json.dumps(interface()))
         case ["submit", queue]:
             print(*(handle.id for handle, _ in submit(queue)))
         case ["check", queue]:

@@ -1,14 +1,20 @@
 """Declared classes, changed signatures, fan-out items and hooks before submit."""
 
+import enum
 import itertools
 import json
-from collections import UserDict
+import re
+from collections import UserDict, namedtuple
 from dataclasses import dataclass, make_dataclass
 from datetime import date
+from http import HTTPStatus
+from uuid import SafeUUID
 
 import pydantic
 import pytest
 import tasks
+from django.db import models
+from django.utils.safestring import SafeString
 from support import PATIENCE, eventually
 
 import mwqueue as mw
@@ -29,6 +35,14 @@ class Derived(Base):
 class Model(pydantic.BaseModel):
     day: date
     base: Base | None = None
+
+
+class Invoice:
+    class State(models.TextChoices):
+        PAID = "paid", "Paid"
+
+    class Level(models.IntegerChoices):
+        NONE = 0
 
 
 def task(function, **options):
@@ -56,6 +70,38 @@ def test_only_declared_classes_are_constructed(mw_inline):
     flow = mw.Workflow()
     with pytest.raises(TypeError, match=r"contains the class tasks\.Point"):
         flow.add(tasks.echo, flow.add(tasks.shift, tasks.Point(1, date.min)).output)
+
+
+@pytest.mark.filterwarnings("error:mwqueue")
+def test_imported_enums_and_safe_strings_need_no_declaration(mw_inline):
+    for value in Invoice.State.PAID, Invoice.Level.NONE, HTTPStatus.OK, SafeUUID.unknown, re.I | re.M, SafeString(""):
+        ((key, item),) = tasks.echo.submit({value: value}).result().items()
+        assert key == item == value and type(key) is type(item) is type(value)
+    with pytest.raises(TypeError, match="not declared"):
+        tasks.echo.submit(enum.StrEnum("Local", "A").A)
+
+
+def test_subclass_that_the_receiver_lacks_becomes_an_equal_value(mw_inline, monkeypatch):
+    call = tasks.echo.prepare(Invoice.State.PAID)
+    monkeypatch.delattr(Invoice, "State")
+    with pytest.warns(RuntimeWarning, match="State arrived as a plain str"):
+        assert deliver(call, lambda value: repr(value)) == "'paid'"
+    for result in type("Data", (dict,), {})(day=date.min), namedtuple("Row", "a")(1), type("Text", (str,), {})("a"):
+        with pytest.warns(RuntimeWarning, match="arrived as a plain"):
+            assert task(lambda results=(result,): results[0]).submit().result() == result
+
+
+@pytest.mark.filterwarnings("error:mwqueue")
+def test_argument_in_the_json_form_of_its_annotation_warns(mw_inline):
+    @task
+    def show(day: date | None = None, bases: list[Base] | None = None, ids: set[int] | list[int] = ()):
+        return day or bases
+
+    for name, value in ("day", "2026-01-02"), ("bases", [{"count": 1}]):
+        with pytest.warns(RuntimeWarning, match=f"{name!r} is not converted") as caught:
+            assert show.submit(**{name: value}).result() == value
+        assert caught[0].filename == __file__
+    show.submit(date.min, [Base(1)], [1])
 
 
 def test_values_that_cannot_arrive_intact_are_refused():
@@ -117,6 +163,19 @@ def test_fan_out_items(anywhere):
     by_name = flow.map(tasks.add, flow.add(tasks.echo, [{"a": 1, "b": 2}]).output)
     run = flow.submit()
     assert (run[whole].result(), run[by_name].result()) == (rows, [3])
+
+
+@pytest.mark.parametrize("day", [date.min, "0001-01-01"])
+def test_annotation_converts_a_step_output_with_or_without_tags(mw_inline, day):
+    flow, row, expected = mw.Workflow(), {"x": 1, "day": day}, tasks.Point(1, date.min)
+
+    @task
+    def check(point: tasks.Point):
+        assert point == expected
+
+    flow.add(check, flow.add(tasks.echo, row).output)
+    flow.map(check, flow.add(tasks.echo, [row]).output)
+    flow.submit().result()
 
 
 def test_other_languages_read_plain_json(cluster):

@@ -8,12 +8,15 @@ import types
 import call_shapes as shapes
 import numpy
 import pydantic
+import pytest
 from hypothesis import HealthCheck, given, seed, settings
 from hypothesis import strategies as st
 from hypothesis.extra import numpy as numpy_st
 from support import PATIENCE
 
 import mwqueue as mw
+
+pytestmark = pytest.mark.filterwarnings("ignore:mwqueue.*is not converted")
 
 NAMES = st.sampled_from(["a", "b", "c", "self", "args", "value", "type", "$mwqueue", "$has_results", "$result_of", "1"])
 ZONES = st.sampled_from([None, datetime.UTC, shapes.PARIS, datetime.timezone(datetime.timedelta(hours=1), "CET")])

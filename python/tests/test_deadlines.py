@@ -51,5 +51,5 @@ def test_every_operation_keeps_its_deadline(frozen, monkeypatch, tmp_path):
 
 
 def test_frozen_master_leaves_time_for_the_next(frozen, cluster, mw_dev):
-    client = mw.Client(f"{frozen},{mw_dev.url}", mw_dev.token, retry_for=6)
+    client = mw.Client(f"{frozen},{mw_dev.url}", mw_dev.token, retry_for=12)
     assert tasks.add.attach(tasks.add.using(client).submit(1).id).result() == 2

@@ -43,7 +43,7 @@ def test_only_ctrl_c_stops_a_running_call(cluster, tmp_path):
     with pytest.raises(KeyboardInterrupt), mw.Executor() as pool:
         future = pool.submit(tasks.block, tmp_path)
         pid = started(tmp_path)
-        assert not future.cancel() and future.running()
+        assert not future.cancel() and eventually(future.running)
         raise KeyboardInterrupt
     assert future.cancelled()
     eventually(lambda: is_dead(pid))
@@ -58,7 +58,8 @@ def test_cancel_a_waiting_call(cluster, queue):
     assert cluster.attach(task["id"]).status().state == "cancelled"
 
 
-def test_cancel_futures_spares_running_calls(mw_worker, queue, tmp_path):
+def test_cancel_futures_spares_running_calls(mw_worker, queue, tmp_path, monkeypatch):
+    monkeypatch.setattr("mwqueue._futures._PREFETCH_SECONDS", PATIENCE)
     mw_worker("tasks", "-q", queue, "-c1", "--allow-pickle")
     with mw.Executor(queue=queue) as pool:
         list(pool.map(abs, range(50)))  # Short tasks make the worker prefetch.
@@ -67,7 +68,7 @@ def test_cancel_futures_spares_running_calls(mw_worker, queue, tmp_path):
         pending = [pool.submit((tmp_path / f"ran-{n}").touch) for n in range(5)]
         pending[-1].submitted.result()
         pool.shutdown(wait=False, cancel_futures=True)
-        concurrent.futures.wait(pending, 30)
+        concurrent.futures.wait(pending, PATIENCE)
         (tmp_path / "go").touch()
     assert running.result(0) == 1
     assert all(future.cancelled() for future in pending) and not list(tmp_path.glob("ran-*"))

@@ -7,7 +7,7 @@ import subprocess
 import operations_tasks as ops
 import pytest
 import tasks
-from support import PATIENCE, eventually, is_dead, started
+from support import PATIENCE, eventually, is_dead, run, started
 
 import mwqueue as mw
 from mwqueue.testing import DevCluster, find_mw
@@ -32,6 +32,7 @@ def test_failures_reach_logging(worker):
     on_ops(ops.start_tracker).submit().result()
     handle = on_ops(tasks.invert).submit(0)
     handle.exception()
+    eventually(lambda: f"tracked ERROR True {handle.id}" in worker.log())
     (line,) = (line for line in worker.log().splitlines() if line.startswith(f"tracked ERROR True {handle.id}"))
     assert "in invert" in line and handle.logs("stderr").count("Traceback") == 1
     crashed = on_ops(tasks.crash).submit("kill")
@@ -79,6 +80,13 @@ def test_failure_hook_inline(mw_inline, tmp_path):
     assert recorded(tmp_path) == f"tasks.invert 2 (0,) {{}} {error}\n"
     with pytest.raises(TypeError, match="failure_hook"):
         tasks.invert.options(on_failure=print)
+
+
+def test_masked_result_warns(worker, mw_dev):
+    run(find_mw(), "secret", "set", "leaked", input="a-secret-value", env=mw_dev.env)
+    for handle, expected in (on_ops(ops.leak).submit("a "), "a ***"), (on_ops(ops.leak).map(["b "]), ["b ***"]):
+        with pytest.warns(RuntimeWarning, match=f"{handle.id} contained the value of a secret"):
+            assert handle.result(PATIENCE) == expected
 
 
 def test_recycling_by_memory(worker):

@@ -4,11 +4,11 @@ import json
 import os
 import sys
 from datetime import date
-from inspect import Parameter
 
+import public_api
 import pytest
 import released_program as program
-from support import PATIENCE, REPOSITORY, run
+from support import PATIENCE, REPOSITORY, eventually, run
 
 import mwqueue as mw
 from mwqueue.testing import Worker
@@ -34,10 +34,13 @@ def old(old_env):
     return lambda *arguments: run(sys.executable, program.__file__, *arguments, env=old_env)
 
 
-def test_public_names_and_signatures_are_kept(old):
-    current = program.interface()
-    for name, parameters in json.loads(old("interface")).items():
-        positional = [each for each in parameters if each[1] <= Parameter.VAR_POSITIONAL]
+def test_public_names_and_signatures_are_kept():
+    current, recordings = public_api.interface(), REPOSITORY.glob("compat/testdata/*/python-api.txt")
+    recorded = [line.split(" ", 1) for path in recordings for line in path.read_text().splitlines()]
+    assert recorded
+    for name, text in recorded:
+        parameters = json.loads(text)
+        positional = [each for each in parameters if "POSITIONAL" in each[1]]
         assert current[name][: len(positional)] == positional, name
         assert all(each in current[name] for each in parameters), name
         assert all(each in parameters or each[2] is not None for each in current[name]), name
@@ -74,3 +77,12 @@ def test_old_worker_runs_a_call_correctly_or_leaves_it_to_a_retry(old, old_env, 
             with pytest.raises(mw.TaskFailed, match=r"mwqueue>=1\.2"):
                 handle.result(PATIENCE)
             assert handle.status().attempts == 2
+
+
+def test_parent_that_is_retried_after_the_upgrade_reuses_its_children(old_env, mw_worker, queue, tmp_path):
+    flags = ["released_program", "-q", queue, "-c1", "--drain-timeout=0"]
+    with Worker(flags, old_env):
+        handle = program.parent.options(queue=queue).submit(str(tmp_path))
+        eventually((tmp_path / "ids").exists)
+    mw_worker(*flags)
+    assert handle.result(PATIENCE) == (tmp_path / "ids").read_text().split()

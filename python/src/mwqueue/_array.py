@@ -15,6 +15,7 @@ from ._handle import Decoder, Handle, Progress
 from ._http import Document, within
 from ._outcome import task_error
 from ._parent import lend_slot
+from ._warnings import warn_masked
 
 R = TypeVar("R", covariant=True)
 
@@ -98,6 +99,8 @@ class ArrayHandle(Handle[list[R]]):
             elif row.get("result_missing"):
                 raise ResultError(f"the result of {name} is not stored")
             else:
+                if row.get("result_masked"):
+                    warn_masked(self.id)
                 yield row["position"], self._decode_element(name, wire_bytes(row.get("result")))
 
     def _record(self, row: Document) -> Document:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import itertools
 import os
 from collections.abc import Generator, Sequence
 from concurrent.futures import Future
@@ -11,11 +10,12 @@ from typing import Protocol
 
 from ._codec import encode
 from ._config import Login
+from ._envelope import without_envelopes
 from ._errors import APIError, KeyUsed, NotFound, ResultError
 from ._fork import PerProcess
 from ._http import Document, Transport
 from ._key_conflicts import resubmit
-from ._parent import current_parent, lending
+from ._parent import Parent, current_parent, lending, with_child_priority
 from ._submit_hooks import run_hooks
 from ._submitter import Submission, Submitter
 from ._watcher import Watcher
@@ -65,29 +65,40 @@ class HTTPBackend:
 
     def _with_key(self, request: Document) -> Document:
         """Return a request with an idempotency key, which makes it safe to repeat after a lost response."""
-        if parent := current_parent():
-            request = parent.adopt(request)
+        parent = current_parent()
+        adopted = parent.adopt(request) if parent else request
         if "key" in request or "unique" in request:
-            return request
+            return adopted
         if not parent:
             return {**request, "key": "py-" + os.urandom(12).hex()}
-        prefix = parent.child_key(encode(request))
-        keys = (f"{prefix}-{number}" for number in itertools.count())
-        key = next(keys)
-        # An unsuccessful child of an earlier attempt keeps its key, so its replacement needs the next key.
-        while not parent.is_first_attempt and not request.get("at-most-once") and self._is_unsuccessful(key):
-            key = next(keys)
-        return {**request, "key": key}
+        key, exists = self._child_key(parent, adopted)
+        if parent.is_retry and (old := without_envelopes(request)) != adopted:
+            # An earlier attempt may have run with mwqueue 1.1.
+            old_key, old_exists = self._child_key(parent, old, look_up=not exists)
+            if old_exists:
+                return {**with_child_priority(old), "key": old_key}
+        return {**adopted, "key": key}
 
-    def _is_unsuccessful(self, key: str) -> bool:
+    def _child_key(self, parent: Parent, request: Document, look_up: bool = True) -> tuple[str, bool]:
+        """Return the key for a child, and whether an earlier attempt is known to have submitted that child."""
+        prefix, number = parent.child_key(encode(request)), 0
+        while True:
+            key = f"{prefix}-{number}"
+            state = self._state_of(key) if look_up and not parent.is_first_attempt else None
+            if state in (None, "unfinished", "done") or request.get("at-most-once"):
+                return key, state is not None
+            number += 1  # An unsuccessful child keeps its key, so its replacement needs the next key.
+
+    def _state_of(self, key: str) -> str | None:
         try:
             ref = self.http.call("GET", f"/keys?key={key}")
-            outcome = self.http.call("GET", f"/tasks/{ref['id']}/outcome?stamp={ref.get('stamp', '')}")
+            return str(self.http.call("GET", f"/tasks/{ref['id']}/outcome?stamp={ref.get('stamp', '')}")["state"])
+        except NotFound:
+            return None
         except APIError as error:
-            if isinstance(error, NotFound) or error.code == "not_finished":
-                return False
-            raise
-        return bool(outcome["state"] != "done")
+            if error.code != "not_finished":
+                raise
+            return "unfinished"
 
     def _encode(self, request: Document) -> tuple[bytes, frozenset[str]]:
         """Return a request's body, and the names of the labels that hooks have added."""

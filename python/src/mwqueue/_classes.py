@@ -29,6 +29,8 @@ class Codec(NamedTuple):
     decode: Callable[[Any], Any]
 
 
+_SAFE_STRING = "django.utils.safestring.SafeString"
+
 registered: Classes = {}
 codecs: dict[type, Codec] = {}
 
@@ -58,6 +60,41 @@ def qualified_name(owner: Any) -> str:
         script = os.path.basename(getattr(main, "__file__", "__main__"))
         module = main.__spec__.name if main.__spec__ else os.path.splitext(script)[0]
     return f"{module}.{owner.__qualname__}"
+
+
+def imported_codec(name: str) -> Codec | None:
+    """Return the codec of an enum or of Django's SafeString, which need no declaration. It imports nothing."""
+    parts = name.split(".")
+    for cut in range(len(parts) - 1, 0, -1):
+        for module in ".".join(parts[:cut]), "__main__":
+            found: Any = sys.modules.get(module)
+            for part in parts[cut:]:  # Unlike isinstance and getattr, these checks do not evaluate lazy objects.
+                found = vars(found).get(part) if issubclass(type(found), type | types.ModuleType) else None
+            if issubclass(type(found), enum.EnumType) and qualified_name(found) == name:
+                return Codec(lambda member: member.value, functools.partial(_member, found))
+            if name == _SAFE_STRING and found:
+                return codec_for(found)
+    return None
+
+
+def _member(cls: Any, value: Any) -> Any:
+    """Look up a member. Only flags can have a value that their class does not list."""
+    if issubclass(cls, enum.Flag) and type(value) is int:
+        return cls(value)
+    for member in cls:
+        if member.value == value:
+            return member
+    raise TypeError(f"{qualified_name(cls)} has no member with the value {value!r:.80}")
+
+
+def builtin_value(value: Any) -> Any:
+    """Return the equal built-in value for an instance of a subclass of a built-in type, or None."""
+    bases: dict[type, Callable[[Any], Any]] = {str: str.__str__, int: int.__int__, float: float.__float__}
+    for base, convert in (bases | {dict: dict, list: list, tuple: tuple}).items():
+        if isinstance(value, base) and not dataclasses.is_dataclass(value):
+            converted = convert(value)
+            return converted if converted == (value.value if isinstance(value, enum.Enum) else value) else None
+    return None
 
 
 def annotations_of(owner: Any) -> dict[str, Any]:
@@ -112,7 +149,7 @@ def undeclared_in(hint: Any, classes: Classes) -> list[str]:
     return [
         name
         for name, cls in declared_by([hint]).items()
-        if name not in classes and name not in registered
+        if name not in classes and name not in registered and not imported_codec(name)
         if dataclasses.is_dataclass(cls) or is_model(cls) or _is_named_tuple(cls) or issubclass(cls, enum.Enum)
     ]
 

@@ -35,7 +35,8 @@ def unsupported(value: object) -> TypeError:
     """Return the error for a value that cannot be encoded."""
     if isinstance(value, ResultOf):
         return TypeError(f"the result of step {value.step!r} can be passed only to a step of the same workflow")
-    remedy = "pass an ID, a dataclass or plain data, or give the class a codec with mwqueue.register_type"
+    instead = "dict(value)" if isinstance(value, abc.Mapping) else "an ID, a dataclass or plain data"
+    remedy = f"pass {instead}, or give the class a codec with mwqueue.register_type"
     return TypeError(f"cannot encode {type(value).__qualname__} as JSON; {remedy}")
 
 
@@ -119,6 +120,19 @@ def decode(value: Any, hint: Any) -> Any:
     if origin in (bytes, bytearray):
         return origin(base64.b64decode(value, validate=True))
     return _decode_collection(value, origin, parameters)
+
+
+def needs_conversion(value: Any, hint: Any) -> bool:
+    """Report whether a value is only the JSON form of the annotated type, such as a string for a `date`."""
+    try:
+        if typing.get_origin(hint) in (typing.Union, types.UnionType):
+            for member in typing.get_args(hint):
+                if typing.get_origin(member) in (type(value), typing.Literal) and not needs_conversion(value, member):
+                    return False
+        converted = decode(value, hint)
+        return converted is not value and (converted != value or type(converted) is not type(value))
+    except Exception:  # The application's constructors can raise anything.
+        return False
 
 
 def _decode_collection(value: Any, origin: Any, parameters: tuple[Any, ...]) -> Any:

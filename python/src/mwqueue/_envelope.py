@@ -42,6 +42,18 @@ def without_envelope(payload: Any) -> Any:
     return {**fields, ENVELOPE: True} if "outputs" in envelope else fields
 
 
+def without_envelopes(request: Document) -> Document:
+    """Return a task or workflow request as mwqueue 1.1 would have built it."""
+    if "tasks" in request:
+        return {**request, "tasks": {name: without_envelopes(step) for name, step in request["tasks"].items()}}
+    if "values" in request:
+        return {**request, "values": [without_envelope(value) for value in request["values"]]}
+    if "each-from" in request:
+        env = {name: value for name, value in request.get("env", {}).items() if name != FAN_OUT}
+        return {**request, "env": env} if env else {name: value for name, value in request.items() if name != "env"}
+    return {**request, "run": without_envelope(request.get("run"))}
+
+
 def check_version(version: object) -> None:
     """Raise `ValueError` for a format that this package cannot read."""
     if version != VERSION:

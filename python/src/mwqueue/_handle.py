@@ -23,6 +23,7 @@ from ._errors import APIError, NotFound, ResultError, TaskError, Unavailable
 from ._http import Backoff, Document, Interrupted, within
 from ._outcome import task_error
 from ._parent import lend_slot, lending
+from ._warnings import warn_masked
 
 R = TypeVar("R", covariant=True)
 T = TypeVar("T")
@@ -100,6 +101,8 @@ class Handle(Generic[R]):
 
     def _result_bytes(self) -> bytes:
         attempt = self._wait(None).get("last", {})
+        if attempt.get("result_masked"):
+            warn_masked(self.id)
         data = wire_bytes(attempt.get("result"))
         if attempt.get("result_bytes", 0) <= len(data):
             return data

@@ -8,7 +8,7 @@ from collections.abc import Callable, Set
 from urllib.parse import quote
 
 from ._codec import encode
-from ._envelope import FAN_OUT, without_envelope
+from ._envelope import without_envelopes
 from ._errors import KeyUsed, NotFound
 from ._http import Document, Transport
 
@@ -27,7 +27,7 @@ def resubmit(
     if hook_labels:
         with contextlib.suppress(NotFound):
             request["label"] = _first_labels(http, request, hook_labels)
-    for candidate in encode(request), encode(_without_envelopes(request)):
+    for candidate in encode(request), encode(without_envelopes(request)):
         if candidate not in rejected:
             with contextlib.suppress(KeyUsed):
                 return send(candidate.encode())
@@ -40,13 +40,3 @@ def _first_labels(http: Transport, request: Document, hook_labels: Set[str]) -> 
     first = http.call("GET", f"/tasks/{ref['id']}")["spec"].get("labels", {})
     own = {name: value for name, value in request["label"].items() if name not in hook_labels}
     return own | {name: value for name, value in first.items() if name in hook_labels}
-
-
-def _without_envelopes(request: Document) -> Document:
-    if "tasks" in request:
-        return {**request, "tasks": {name: _without_envelopes(step) for name, step in request["tasks"].items()}}
-    if "values" in request:
-        return {**request, "values": [without_envelope(value) for value in request["values"]]}
-    if "each-from" in request:
-        return {**request, "env": {name: value for name, value in request.get("env", {}).items() if name != FAN_OUT}}
-    return {**request, "run": without_envelope(request.get("run"))}

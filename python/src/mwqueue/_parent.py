@@ -22,6 +22,7 @@ class Parent:
     def __init__(self, job: Document, set_waiting: Callable[[bool], None]) -> None:
         # An element's attempt number does not count its lost attempts.
         self.is_first_attempt = job["attempt"] == 1 and "index" not in job
+        self.is_retry = job["attempt"] > 1
         self.pid = os.getpid()
         self._job, self._set_waiting = job, set_waiting
         self._lock = threading.RLock()  # The garbage collector can end a wait while the lock is held.
@@ -43,11 +44,7 @@ class Parent:
             parent = f"{job['task']}.{job['index']}" if "index" in job else job["task"]
             return {**request, "parent": parent, "depth": job["depth"] + 1}
         # A 1.1.0 master rejects these fields. Without a priority, its lent slots would fill up with parents.
-        if "key" in request or "unique" in request:
-            return request
-        if "tasks" in request:
-            return {**request, "tasks": {name: {"priority": 1, **step} for name, step in request["tasks"].items()}}
-        return {"priority": 1, **request}
+        return request if "key" in request or "unique" in request else with_child_priority(request)
 
     def child_key(self, request: str) -> str:
         """Return an idempotency key that is the same in every attempt. Equal requests get different keys."""
@@ -56,6 +53,13 @@ class Parent:
         with self._lock:
             self._children[digest] += 1
             return f"py-{digest}-{self._children[digest]}"
+
+
+def with_child_priority(request: Document) -> Document:
+    """Return a request with the default priority that child tasks have in version 1.1."""
+    if "tasks" in request:
+        return {**request, "tasks": {name: with_child_priority(step) for name, step in request["tasks"].items()}}
+    return {"priority": 1, **request}
 
 
 running_parent: ContextVar[Parent | None] = ContextVar("mwqueue.parent", default=None)

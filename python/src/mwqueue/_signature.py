@@ -12,13 +12,14 @@ from types import GenericAlias
 from typing import Any
 
 from ._classes import Classes, annotations_of, declared_by
-from ._codec import accepts_object, decode, wire_bytes
+from ._codec import accepts_object, decode, needs_conversion, wire_bytes
 from ._envelope import ENVELOPE, FAN_OUT, GUARD, RESULT_OF, VERSION, check_version, envelope_of, is_tagged
 from ._errors import IncompatibleCall
 from ._http import Document
 from ._job import Job, current_job
 from ._results import PLAIN, encode_result, needs_restoring, restore_result
 from ._tags import Restorer, Tagger
+from ._warnings import warn
 
 Arguments = tuple[Sequence[Any], Mapping[str, Any]]
 Placeholder = Callable[[str, object], Any]
@@ -88,13 +89,23 @@ class Signature:
                 fields[name], tag = tagged = tagger.split(value)
                 if tag:
                     envelope.setdefault("types", {})[name] = tag
-                needs_guard = needs_guard or tagger.needs_tags or not tagger.is_implied(tagged, self.field_hint(name))
+                if tagger.needs_tags or not tagger.is_implied(tagged, self.field_hint(name)):
+                    needs_guard = True
+                    self._warn_unconverted(name, value)
         except TypeError as error:
             raise TypeError(f"{self._function.__qualname__}(): {error}") from None
         except RecursionError:
             raise ValueError(f"{self._function.__qualname__}(): an argument is circular or nested too deeply") from None
         fields[ENVELOPE] = envelope
         return fields | GUARD if needs_guard else fields
+
+    def _warn_unconverted(self, name: str, value: object) -> None:
+        """Programs for mwqueue 1.1 can rely on its conversion of such a value."""
+        if needs_conversion(value, self.field_hint(name)):
+            warn(
+                f"{self._function.__qualname__}(): the argument {name!r} is not converted to "
+                f"{inspect.formatannotation(self.hints[name])}; pass that type, or correct the annotation"
+            )
 
     def _bind(self, args: Sequence[Any], kwargs: Mapping[str, Any], keyed: bool) -> tuple[Document, Document, bool]:
         """Return the fields, the envelope, and whether mwqueue 1.1 would make a different call."""
@@ -156,14 +167,18 @@ class Signature:
     def _restore_field(self, name: str, tag: Any, job: Job) -> Any:
         outputs = _Outputs(job, self.classes)
         value = Restorer(self.classes, outputs.resolve).join(job.payload[name], tag)
-        return decode(value, self.field_hint(name)) if outputs.has_plain else value
+        hint = self.field_hint(name)
+        return (
+            decode(value, hint) if outputs.has_plain or (outputs.has_any and needs_conversion(value, hint)) else value
+        )
 
     def _from_item(self, item: Any) -> Arguments:
         """An item is the first argument, unless the signature shows that its fields are the arguments."""
         value = restore_result(item, self.classes) if is_tagged(item) else item
         if type(value) is dict and self.unpacks(value):
             return self._from_fields(value)
-        return [value if is_tagged(item) else decode(value, self.first_hint)], {}
+        is_ready = is_tagged(item) and not needs_conversion(value, self.first_hint)
+        return [value if is_ready else decode(value, self.first_hint)], {}
 
     def unpacks(self, item: Document) -> bool:
         """Report whether the fields of a fan-out's item are the arguments."""
@@ -234,6 +249,7 @@ class _Outputs:
 
     def __init__(self, job: Job, classes: Classes) -> None:
         self._job, self._classes = job, classes
+        self.has_any = False
         self.has_plain = False  # whether a result had no tags, and so depends on annotations
 
     def resolve(self, placeholder: Document) -> Any:
@@ -244,6 +260,7 @@ class _Outputs:
         return [self._restore(each) for each in result or ()] if kind == "array" else self._restore(result)
 
     def _restore(self, result: Any) -> Any:
+        self.has_any = True
         self.has_plain |= not needs_restoring(result)
         return restore_result(result, self._classes)
 

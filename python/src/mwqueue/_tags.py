@@ -25,9 +25,11 @@ from zoneinfo import ZoneInfo
 from ._classes import (
     Classes,
     Codec,
+    builtin_value,
     codec_for,
     codecs,
     from_state,
+    imported_codec,
     is_model,
     is_numpy_scalar,
     qualified_name,
@@ -36,6 +38,7 @@ from ._classes import (
 )
 from ._codec import UNCONVERTED, decode, encode, to_json, unsupported
 from ._envelope import RESULT_OF
+from ._warnings import warn
 
 Tagged = tuple[Any, Any]
 """A value's plain JSON and its tag."""
@@ -161,13 +164,19 @@ class Tagger:
             return plain, "result"
         cls = type(value)
         name, codec, rest = qualified_name(cls), codec_for(cls), dict[str, Any]()
-        if codec and _is_exact(codec, value):
+        is_exact = codec is not None and _is_exact(codec, value)
+        is_declared = ((self._classes or {}).get(name) or registered.get(name)) is cls
+        is_allowed = is_declared or self._classes is None or _is_imported(name, value)
+        if is_allowed and not is_declared and (builtin := builtin_value(value)) is not None:
+            plain, tag = self.split(builtin)
+            return plain, ["subclass", name, tag, is_exact]
+        if codec and is_exact:
             state = codec.encode(value)
         elif is_model(cls) or (dataclasses.is_dataclass(cls) and cls.__new__ is object.__new__):
             state, rest = state_of(value)
         else:
             raise unsupported(value)
-        if self._classes is not None and (self._classes.get(name) or registered.get(name)) is not cls:
+        if not is_allowed:
             raise _undeclared(name)
         self.needs_tags |= cls in codecs or is_model(cls)
         plain, tag = self.split(state)
@@ -188,9 +197,18 @@ def _is_exact(codec: Codec, value: Any) -> bool:
     """Check a built-in codec, because a subclass can have its own constructor and attributes."""
     if type(value) in codecs or isinstance(value, enum.Enum):
         return True
-    copy = codec.decode(codec.encode(value))
+    try:
+        copy = codec.decode(codec.encode(value))
+    except Exception:
+        return False
     is_subclass = isinstance(value, str | int | float | tuple | Decimal | date | time)
     return copy == value and (not is_subclass or getattr(copy, "__dict__", None) == getattr(value, "__dict__", None))
+
+
+def _is_imported(name: str, value: Any) -> bool:
+    """Report whether a receiver that has imported the value's module can restore it without a declaration."""
+    codec = imported_codec(name)
+    return codec is not None and type(codec.decode(codec.encode(value))) is type(value)
 
 
 def _undeclared(name: str) -> TypeError:
@@ -223,6 +241,8 @@ class Restorer:
         match words:
             case ["class", name, state, *rest]:
                 return self._object(name, self.join(plain, state), self.join(*rest) if rest else {})
+            case ["subclass", name, inner, is_exact]:
+                return self._subclass(name, self.join(plain, inner), is_exact)
             case [name] if name in _SCALARS:
                 return decode(plain, _SCALARS[name])
             case [name] if name in _NUMBERS:
@@ -265,7 +285,16 @@ class Restorer:
             return items
         return [self.join(*pair) for pair in zip(items, tags * len(items) if len(tags) == 1 else tags, strict=True)]
 
+    def _subclass(self, name: str, builtin: Any, is_exact: bool) -> Any:
+        """The submit could not detect a missing class, so an equal value is better than a failure."""
+        if is_exact and (name in self._classes or name in registered or imported_codec(name)):
+            return self._object(name, builtin, {})
+        warn(f"a {name} arrived as a plain {type(builtin).__name__}; to keep the class, call mwqueue.register_type")
+        return builtin
+
     def _object(self, name: str, state: Any, rest: dict[str, Any]) -> Any:
         if (cls := self._classes.get(name) or registered.get(name)) is None:
+            if codec := imported_codec(name):
+                return codec.decode(state)
             raise _undeclared(name)
         return codec.decode(state) if (codec := codec_for(cls)) else from_state(cls, state, rest)
