@@ -66,14 +66,14 @@ func (p Process) Signal(sig syscall.Signal) error {
 // Ignores reports whether the process discards the signal.
 func (p Process) Ignores(sig syscall.Signal) bool { return has(p.ignored, sig) }
 
-// handles reports whether the process has a handler for the signal, or blocks it as users of signalfd do.
+// Handles reports whether the process has a handler for the signal, or blocks it as users of signalfd do.
 // A shell blocks all signals while it starts a program, which does not count.
-func (p Process) handles(sig syscall.Signal) bool {
+func (p Process) Handles(sig syscall.Signal) bool {
 	return has(p.caught, sig) || has(p.blocked, sig) && !has(p.blocked, syscall.SIGSEGV)
 }
 
 // Survives reports whether the process handles or ignores the signal.
-func (p Process) Survives(sig syscall.Signal) bool { return p.handles(sig) || p.Ignores(sig) }
+func (p Process) Survives(sig syscall.Signal) bool { return p.Handles(sig) || p.Ignores(sig) }
 
 func has(set uint64, sig syscall.Signal) bool { return set>>uint(sig-1)&1 != 0 }
 

@@ -13,7 +13,7 @@ func TestParseStat(t *testing.T) {
 	if !ok || p != want {
 		t.Errorf("got %+v, %v, want %+v", p, ok, want)
 	}
-	if !p.handles(syscall.SIGTERM) || !p.Ignores(syscall.SIGINT) || p.Survives(syscall.SIGHUP) {
+	if !p.Handles(syscall.SIGTERM) || !p.Ignores(syscall.SIGINT) || p.Survives(syscall.SIGHUP) {
 		t.Error("want a process that handles SIGTERM, ignores SIGINT and dies of SIGHUP")
 	}
 }

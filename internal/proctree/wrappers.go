@@ -17,7 +17,7 @@ import (
 func MainReceivers(first int, sig syscall.Signal) (pids []int) {
 	Walk(func(p Process) bool {
 		isWrapper := p.isWrapper(sig)
-		if isJobControl(sig) || !isWrapper && p.handles(sig) {
+		if isJobControl(sig) || !isWrapper && p.Handles(sig) {
 			pids = append(pids, p.PID)
 		}
 		return isWrapper
@@ -41,7 +41,7 @@ func GroupReceivers(first int, sig syscall.Signal) (pids []int) {
 			case p.isWrapper(sig):
 				wrapped = true
 			default:
-				pids, handled = append(pids, p.PID), handled || p.handles(sig)
+				pids, handled = append(pids, p.PID), handled || p.Handles(sig)
 			}
 		}
 	}

@@ -9,6 +9,9 @@ import (
 	"github.com/mwqueue/mw/internal/proctree"
 )
 
+// cleanupLimit is how long a signaled process without a signal handler may outlive the command.
+const cleanupLimit = 10 * time.Second
+
 // forwardSignal passes on a signal from the owner, unless the command has received it with its group.
 func (g *foreground) forwardSignal(sig syscall.Signal) {
 	group, err := syscall.Getpgid(g.pid)
@@ -44,12 +47,23 @@ func (g *foreground) signal(sig syscall.Signal) {
 // awaitCleanup kills the descendants of a command that has exited, unless some are still handling a signal.
 // The lock is held in the meantime.
 func (g *foreground) awaitCleanup() {
-	descendants := proctree.Walk(nil, proctree.Children(os.Getpid())...)
-	if proctree.AnyRunning(g.terminated) || slices.ContainsFunc(descendants, g.receivedWithGroup) {
+	signaled := slices.Clone(g.terminated)
+	for _, p := range proctree.Walk(nil, proctree.Children(os.Getpid())...) {
+		if g.receivedWithGroup(p) {
+			signaled = append(signaled, p)
+		}
+	}
+	if slices.ContainsFunc(signaled, g.isCleaningUp) {
 		g.cleanup = time.After(proctree.PollInterval)
 		return
 	}
 	g.killAll()
+}
+
+// isCleaningUp reports whether the guard waits for a signaled process. A process with a handler has no time
+// limit, like the command itself.
+func (g *foreground) isCleaningUp(p proctree.Process) bool {
+	return p.Running() && (time.Since(g.exited) < cleanupLimit || p.Handles(syscall.SIGTERM) || p.Handles(g.end.Signal))
 }
 
 // receivedWithGroup reports whether the signal that has ended the command was sent to a process group that
@@ -58,7 +72,7 @@ func (g *foreground) receivedWithGroup(p proctree.Process) bool {
 	if p.Group != syscall.Getpgrp() {
 		return false
 	}
-	_, terminated := g.received[syscall.SIGTERM]
+	terminated := g.exited.Sub(g.received[syscall.SIGTERM]) < cleanupLimit
 	_, received := g.received[g.end.Signal]
 	return terminated || received && !p.Ignores(g.end.Signal)
 }

@@ -59,6 +59,7 @@ type foreground struct {
 	denied    int                     // kills that failed for lack of permission since timeIsOver became true
 
 	terminated []proctree.Process // the processes to which the guard has sent SIGTERM
+	exited     time.Time          // when the command exited
 	cleanup    <-chan time.Time   // fires when it is time to call awaitCleanup
 }
 
@@ -236,6 +237,7 @@ func (g *foreground) checkLease() {
 // ended records the command's exit status and schedules the kill of its remaining descendants.
 func (g *foreground) ended(status syscall.WaitStatus) {
 	g.pid = 0 // the PID may be reused from here on
+	g.exited = time.Now()
 	if status.Signaled() {
 		g.end.Signal = status.Signal()
 	} else {

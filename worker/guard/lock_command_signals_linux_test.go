@@ -1,0 +1,31 @@
+package guard
+
+import (
+	"os"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/mwqueue/mw/internal/proctree"
+)
+
+func TestLockWaitsWithoutLimitOnlyForHandlers(t *testing.T) {
+	for line, hasHandler := range map[string]bool{"sh prog": true, "trap '' TERM; sh prog": false} {
+		_, pid, _ := startProgram(t, newTestLauncher(t), line)
+		p, _ := proctree.Find(pid)
+		early, late := foreground{exited: time.Now()}, foreground{exited: time.Now().Add(-cleanupLimit)}
+		if !early.isCleaningUp(p) || late.isCleaningUp(p) != hasHandler {
+			t.Errorf("%s: waits = %v at first, and %v at the limit", line, early.isCleaningUp(p), late.isCleaningUp(p))
+		}
+	}
+}
+
+func TestLockDisregardsOldSignals(t *testing.T) {
+	now := time.Now()
+	for at, want := range map[time.Time]bool{now: true, now.Add(-time.Hour): false, {}: false} {
+		g := foreground{exited: now, received: map[os.Signal]time.Time{syscall.SIGTERM: at}}
+		if got := g.receivedWithGroup(proctree.Process{Group: syscall.Getpgrp()}); got != want {
+			t.Errorf("signal at %v: got %v", at, got)
+		}
+	}
+}
