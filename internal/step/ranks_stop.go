@@ -1,6 +1,8 @@
 package step
 
 import (
+	"errors"
+	"os"
 	"slices"
 	"sync"
 	"syscall"
@@ -32,9 +34,10 @@ func (n *nodeStep) signal(sig syscall.Signal) {
 	t.begun, t.over = t.begun || sig == syscall.SIGTERM, sig == syscall.SIGKILL
 	for _, p := range n.ranks {
 		switch pid := p.cmd.Process.Pid; {
+		case !p.hasGroup():
 		case sig != syscall.SIGTERM:
 			_ = syscall.Kill(-pid, sig)
-		case proctree.GroupExists(pid):
+		default:
 			t.found = append(t.found, proctree.Terminate(pid, pid)...)
 		}
 	}
@@ -64,6 +67,13 @@ func (n *nodeStep) isCleaningUp(expectsSignal bool) bool {
 	if t.over || !t.begun && !expectsSignal {
 		return false
 	}
-	hasGroup := func(p *process) bool { return proctree.GroupExists(p.cmd.Process.Pid) }
-	return slices.ContainsFunc(n.ranks, hasGroup) || proctree.AnyRunning(t.found)
+	return slices.ContainsFunc(n.ranks, (*process).hasGroup) || proctree.AnyRunning(t.found)
+}
+
+// hasGroup reports whether the rank's process group exists. A rank may exit hours before its step, and another
+// task may then get its PID.
+func (p *process) hasGroup() bool {
+	pid := p.cmd.Process.Pid
+	isReused := errors.Is(p.cmd.Process.Signal(syscall.Signal(0)), os.ErrProcessDone) && syscall.Kill(pid, 0) == nil
+	return !isReused && proctree.GroupExists(pid)
 }
