@@ -3,6 +3,7 @@ package container
 import (
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -38,8 +39,20 @@ func TestRegisterFollowsNoLinks(t *testing.T) {
 	}
 	identity{}.register(image)
 	identity{}.register(image + "/etc")
+	if err := (identity{}).createHome(image + "/etc/home"); err == nil {
+		t.Error("created a home behind a link")
+	}
 	if files, _ := os.ReadDir(host); len(files) > 0 {
 		t.Errorf("created %v outside the image", files)
+	}
+}
+
+func TestExistingHomeKeepsItsOwner(t *testing.T) {
+	home := t.TempDir()
+	err := identity{UID: os.Geteuid() + 1}.createHome(home)
+	var stat syscall.Stat_t
+	if err != nil || syscall.Stat(home, &stat) != nil || int(stat.Uid) != os.Geteuid() {
+		t.Errorf("owner %d, error %v", stat.Uid, err)
 	}
 }
 

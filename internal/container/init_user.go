@@ -46,13 +46,25 @@ func enterAccount(value string) (control string, err error) {
 	for _, stream := range []*os.File{os.Stdout, os.Stderr} {
 		_ = stream.Chown(id.UID, id.GID) // so that the command can open /dev/stdout
 	}
-	err = errors.Join(os.MkdirAll(homePath, 0o700), os.Lchown(homePath, id.UID, id.GID),
-		syscall.Setgroups(id.Groups), syscall.Setgid(id.GID), syscall.Setuid(id.UID))
+	err = errors.Join(id.createHome(homePath), syscall.Setgroups(id.Groups), syscall.Setgid(id.GID), syscall.Setuid(id.UID))
 	if err != nil {
 		return "", fmt.Errorf("switch to user %d: %w", id.UID, err)
 	}
 	home = chooseHome(os.Getenv("HOME"), home)
 	return control, errors.Join(os.Setenv("HOME", home), os.Setenv("USER", name), os.Setenv("LOGNAME", name))
+}
+
+// createHome creates the home directory. It does not change an existing directory, which may belong to the host.
+func (id identity) createHome(path string) error {
+	if !isInImage(path) {
+		return fmt.Errorf("%s is reserved for mw, but leads to a link or a mount", path)
+	}
+	if err := os.Mkdir(path, 0o700); errors.Is(err, os.ErrExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return os.Lchown(path, id.UID, id.GID)
 }
 
 // chooseHome returns the first candidate that this process can write to, or else homePath.
@@ -106,11 +118,12 @@ func ensureEntry(path, name string, id int, rest ...string) []string {
 	return entry
 }
 
-// isInImage reports whether a file's directory is neither a link nor a mount point. Otherwise the file may
-// belong to the host, as with --dir /etc.
+// isInImage reports whether a file's directory is not a link, and neither the directory nor the file is a mount
+// point. Otherwise the file may belong to the host, as with --dir /etc.
 func isInImage(file string) bool {
 	dir := filepath.Dir(file)
 	mounts, _ := os.ReadFile("/proc/self/mounts")
+	isMounted := func(path string) bool { return strings.Contains(string(mounts), " "+path+" ") }
 	info, err := os.Lstat(dir)
-	return err == nil && info.IsDir() && !strings.Contains(string(mounts), " "+dir+" ")
+	return err == nil && info.IsDir() && !isMounted(dir) && !isMounted(file)
 }
