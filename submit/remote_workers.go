@@ -73,6 +73,11 @@ func (a *Array) remoteFailures(ctx context.Context, r array.Range, withOutput, s
 			}
 			e := Element{Position: positions[i], Attempt: task.ParseAttempt(got.Bytes)}
 			e.Number, e.Gone = max(1, e.Charged), e.StdoutBytes+e.StderrBytes-int64(len(e.Stdout)+len(e.Stderr))
+			if e.Outcome == task.OutcomeDone { // The record exists only because its result was masked.
+				if e.Number = e.Charged + 1; summary {
+					continue
+				}
+			}
 			e.StdoutBytes, e.StderrBytes = int64(len(e.Stdout)), int64(len(e.Stderr))
 			if summary && e.Error != "" {
 				e.Stderr = nil

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/internal/parent"
 	"github.com/mwqueue/mw/task"
@@ -161,8 +162,9 @@ func (w *Worker) runHandler(ctx context.Context, a *attempt, deadline time.Time)
 	if failure != nil {
 		stack = failure.stack
 	}
-	out, stack = a.mask.Bytes(out), a.mask.Bytes(stack)
-	r := task.Attempt{Outcome: task.OutcomeDone, StdoutBytes: int64(len(out)), StderrBytes: int64(len(stack))}
+	r := task.Attempt{Outcome: task.OutcomeDone}
+	out, stack = attempts.MaskStdout(a.mask, out, &r), a.mask.Bytes(stack)
+	r.StdoutBytes, r.StderrBytes = int64(len(out)), int64(len(stack))
 	r.Stdout, r.Stderr = guard.Tails(out, stack)
 	// Write the output to a file, unless it is an array element's short output, which goes into the
 	// element log.

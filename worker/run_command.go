@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/internal/container"
 	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/task"
@@ -134,6 +135,12 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 	}
 	r := commandRecord(end.End, end.cause, a.assigned.Charged())
 	recordContainerError(&r, containerErr)
+	if end.cause == errContainerStopped {
+		w.limitContainerStops(a, &r)
+	}
+	if end.Stdout.Masked {
+		attempts.WarnMaskedStdout(&r)
+	}
 	if outOfMemory {
 		recordOutOfMemory(&r, a.spec.Needs[task.Memory])
 		requestMemory(&r, a.spec)

@@ -3,20 +3,23 @@ package worker
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
 )
 
-// watchDrain records the start of a graceful shutdown, unless ctx is done first. The signal that has
+// watchShutdown records the start of a drain or a stop, unless ctx is done first. The signal that has
 // started it may be on its way to the commands too.
-func (w *Worker) watchDrain(ctx context.Context, drain <-chan struct{}) {
+func (w *Worker) watchShutdown(ctx context.Context, drain, stop <-chan struct{}) {
 	select {
 	case <-drain:
-		w.shuttingDown.Store(true)
-		w.launcher.ExpectShutdown()
+	case <-stop:
 	case <-ctx.Done():
+		return
 	}
+	w.shuttingDown.Store(true)
+	w.launcher.ExpectShutdown()
 }
 
 // A commandEnd describes how a command has ended.
@@ -40,10 +43,22 @@ var shutdownCauses = []error{guard.ErrShutdown, errContainerStopped}
 
 var errContainerStopped = errors.New("the container was stopped by its runtime")
 
+// maxContainerStops is the number of stopped containers on one worker at which a task fails. A command that
+// signals the container's first process has the same effect as "docker stop", and would run again forever.
+const maxContainerStops = 3
+
+// limitContainerStops counts an attempt whose container was stopped, and fails it at the limit.
+func (w *Worker) limitContainerStops(a *attempt, r *task.Attempt) {
+	if w.containerStops.add(a.id()) >= maxContainerStops {
+		r.Outcome, r.Exit, r.Warning = task.OutcomeFailed, max(r.Exit, 1), ""
+		r.Error = "the container was stopped repeatedly; check whether the command sends SIGTERM to its parent or to process 1"
+	}
+}
+
 // endedByShutdown reports whether one of the shutdownCauses has interrupted the attempt.
 func endedByShutdown(r *task.Attempt) bool {
 	for _, cause := range shutdownCauses {
-		if r.Outcome == task.OutcomeInterrupted && r.Warning == cause.Error() {
+		if r.Outcome == task.OutcomeInterrupted && strings.Contains(r.Warning, cause.Error()) {
 			return true
 		}
 	}

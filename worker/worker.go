@@ -70,13 +70,14 @@ type Worker struct {
 	healthTracker healthTracker
 	retries       lookup.Finder // finds the retries of dependencies
 
-	guardDeaths elementCounter
-	unitSlots   elementSlots
-	stats       stats
-	failures    failureLog
-	traces      *trace.Exporter // nil if tracing is disabled
+	guardDeaths    elementCounter
+	containerStops elementCounter // see maxContainerStops
+	unitSlots      elementSlots
+	stats          stats
+	failures       failureLog
+	traces         *trace.Exporter // nil if tracing is disabled
 
-	shuttingDown atomic.Bool  // the drain channel is closed
+	shuttingDown atomic.Bool  // see watchShutdown
 	registered   atomic.Int64 // boottime.Now at the last registration; 0 before the first
 
 	// The fields below are owned by Worker.Run.
@@ -182,7 +183,7 @@ func (w *Worker) runUntilStopped(ctx context.Context, drain <-chan struct{}) err
 	defer w.launcher.Close()
 	background, end := context.WithCancel(context.WithoutCancel(ctx))
 	var wg sync.WaitGroup
-	wg.Go(func() { w.watchDrain(background, drain) })
+	wg.Go(func() { w.watchShutdown(background, drain, ctx.Done()) })
 	wg.Go(w.leftoverContainers(background))
 	defer w.containers.Close()
 	wg.Go(func() { w.dir.outputs.Prune(background) })

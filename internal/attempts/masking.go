@@ -19,3 +19,21 @@ func MaskRecord(m *mask.Masker, r *task.Attempt) {
 	}
 	r.Error = m.Excerpt(r.Error)
 }
+
+// MaskedStdoutWarning is the warning of an attempt whose stdout contained one of its secrets. Stdout is often
+// data, such as a database dump. Stderr gets no warning.
+const MaskedStdoutWarning = "stdout contained the value of a secret, which was replaced with " + mask.Replacement
+
+// MaskStdout returns the masked form of an attempt's stdout, and records a change to it.
+func MaskStdout(m *mask.Masker, stdout []byte, r *task.Attempt) []byte {
+	masked := m.Bytes(stdout)
+	if !bytes.Equal(masked, stdout) {
+		WarnMaskedStdout(r)
+	}
+	return masked
+}
+
+// WarnMaskedStdout adds [MaskedStdoutWarning] to a record.
+func WarnMaskedStdout(r *task.Attempt) {
+	r.Warning = strings.TrimSuffix(MaskedStdoutWarning+"; "+r.Warning, "; ")
+}

@@ -170,6 +170,7 @@ type Stream struct {
 	state int32
 	held  []byte
 	spans []span // the parts of held to replace, in order and without overlaps
+	found bool
 }
 
 // A span is a range of Stream.held. A negative start means that its replacement was already emitted.
@@ -203,12 +204,15 @@ func (s *Stream) Flush(dst []byte) []byte {
 	return s.emit(dst, len(s.held))
 }
 
+// Changed reports whether the stream has masked a value. It is false for a nil Stream.
+func (s *Stream) Changed() bool { return s != nil && s.found }
+
 // cover adds a span that ends no earlier than the existing spans, and merges those that it overlaps.
 func (s *Stream) cover(start, end int) {
 	for n := len(s.spans); n > 0 && s.spans[n-1].end > start; n-- {
 		start, s.spans = min(start, s.spans[n-1].start), s.spans[:n-1]
 	}
-	s.spans = append(s.spans, span{start, end})
+	s.spans, s.found = append(s.spans, span{start, end}), true
 }
 
 // emit appends the masked form of the first n held bytes to dst, and discards those bytes.

@@ -179,3 +179,11 @@ func TestProgressIsMasked(t *testing.T) {
 		t.Errorf("the truncated report ends with %q", got)
 	}
 }
+
+func TestMaskedHandlerOutputHasAWarning(t *testing.T) {
+	q := startSecretsQueue(t)
+	r := q.expect("a task with output", must(q.Submit(q.ann, withPayload("fail"))), "private-value")
+	if !strings.Contains(r.Last.Warning, "stdout contained the value of a secret") {
+		t.Errorf("the warning is %q", r.Last.Warning)
+	}
+}

@@ -237,11 +237,13 @@ func (w *Worker) amendRange(ctx context.Context, group []*report, path string, c
 	return nil
 }
 
-// planFailureRecords selects the failed elements whose records get znodes, because no blob store has them.
+// planFailureRecords selects the elements whose records get znodes, because no blob store has them: failed
+// elements, and elements whose result was masked.
 func (w *Worker) planFailureRecords(ctx context.Context, reports []*report) error {
 	children := make(map[task.ID]int)
 	for _, r := range reports {
-		if r.elements == nil || !r.status.IsFailure() || r.uploaded {
+		isMasked := r.status == task.StatusDone && r.record.ResultMasked
+		if r.elements == nil || !r.status.IsFailure() && !isMasked || r.uploaded {
 			continue
 		}
 		if _, known := children[r.id()]; !known {
@@ -250,8 +252,13 @@ func (w *Worker) planFailureRecords(ctx context.Context, reports []*report) erro
 				return err
 			}
 		}
-		r.storeFailure = children[r.id()] < maxArrayChildren
-		children[r.id()]++
+		limit := maxArrayChildren
+		if isMasked {
+			limit /= 2 // leaves room for failures
+		}
+		if r.storeFailure = children[r.id()] < limit; r.storeFailure {
+			children[r.id()]++
+		}
 	}
 	return nil
 }

@@ -37,7 +37,7 @@ type report struct {
 	uploadErr error // why the report must wait for the blob store
 
 	uploaded     bool // the blob store has the element's record
-	storeFailure bool // the record of a failed element gets a znode
+	storeFailure bool // the element's record gets a znode; see planFailureRecords
 	hasStatus    bool // the task's status exists already, or the task was deleted
 	noWebhook    bool // the delivery was rejected, because no host has ever been allowed
 	skip         int  // the sequence numbers to skip before the hook
@@ -123,7 +123,7 @@ func (w *Worker) newRecord(ctx context.Context, j *job, in api.JobReport) (task.
 	case r.Outcome == task.OutcomeFailed:
 		r.Exit, r.Permanent, r.Again = 1, in.Permanent, task.Duration(in.RetryAfter)
 	}
-	stdout, stderr := mask.Bytes(in.Stdout), mask.Bytes(in.Stderr)
+	stdout, stderr := attempts.MaskStdout(mask, in.Stdout, &r), mask.Bytes(in.Stderr)
 	r.StdoutBytes, r.StderrBytes = int64(len(stdout)), int64(len(stderr))
 	r.Stdout, r.Stderr = guard.Tails(stdout, stderr)
 	uploads, err := w.attachBlobs(ctx, j, &r, stdout, stderr)

@@ -35,9 +35,9 @@
 // SIGTERM from the owner reaches the command's group, descendants and orphans. The command then ends
 // with its last process instead of its first, or when the owner sends SIGKILL.
 //
-// A batch system or service manager signals every process, including the guard. The guard then reports
-// all commands as interrupted, whatever their exit codes. The signals arrive in any order, so the guard
-// briefly delays the report of an exit that a signal may have caused.
+// A batch system or service manager signals every process, including the guard. If the owner is stopping
+// too, the guard reports all commands as interrupted, whatever their exit codes. The signals arrive in any
+// order, so the guard briefly delays the report of an exit that a signal may have caused.
 //
 // # Failure handling
 //
@@ -89,7 +89,7 @@
 //	owner → guard
 //	  extend    L  lease 8B, deadline 8B    set the lease's deadline
 //	  start     S  Request                  run a command
-//	  signal    K  command 8B, signal 4B    signal the command
+//	  signal    K  command 8B, signal 4B    signal the command; 0 means that the owner is stopping
 //	  revoke    F  lease 8B                 end all leases up to this one and kill their commands
 //	  warn      T  nanoseconds 8B           foreground only: send SIGTERM this long before the deadline
 //

@@ -111,7 +111,8 @@ func (g *guard) tryEnd(c *child) bool {
 
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if (waits || c.stopping != before.stopping) && !c.killed && !c.revoked {
+	changed := c.stopping != before.stopping || c.holdUntil.After(before.holdUntil)
+	if (waits || changed) && !c.killed && !c.revoked {
 		return false
 	}
 	c.signalGroupLocked(syscall.SIGKILL)

@@ -110,9 +110,12 @@ func TestShutdownInterruptsCommands(t *testing.T) {
 				l.ExpectShutdown()
 			}
 			_ = syscall.Kill(-group, syscall.SIGTERM)
+			awaitDeath(t, "first process", group)
 			if order != "guard first" {
-				awaitDeath(t, "first process", group)
 				_ = guard.Signal(syscall.SIGTERM)
+			}
+			if order != "announced" {
+				l.ExpectShutdown()
 			}
 			if e, cause := cmd.Wait(t.Context(), time.Minute); cause != ErrShutdown || !saved() {
 				t.Errorf("saved = %v; end %+v, cause %v", saved(), e, cause)
@@ -147,7 +150,7 @@ func TestHoldTime(t *testing.T) {
 		{End{Code: 2}, "make", time.Hour, time.Second},
 		{End{Code: 143}, "make", time.Millisecond, time.Second},
 		{End{Signal: syscall.SIGHUP}, "make", time.Millisecond, time.Second},
-		{End{}, "trap 'exit 0' TERM; make", 2 * time.Second, time.Second},
+		{End{}, "trap 'exit 0' TERM; make", 2 * time.Second, 200 * time.Millisecond},
 	} {
 		if got := holdTime(&tt.end, tt.ran, []string{"sh", "-c", tt.line}); got != tt.want {
 			t.Errorf("%+v: got %v", tt, got)

@@ -170,7 +170,7 @@ func (s *stream) close() {
 
 // output returns the stream's summary. It must be called after copyOut has returned.
 func (s *stream) output() Output {
-	return Output{Bytes: s.bytes, Tail: s.tail, Fault: s.fault}
+	return Output{Bytes: s.bytes, Tail: s.tail, Fault: s.fault, Masked: s.mask.Changed()}
 }
 
 // appendTail appends b to a tail buffer and drops old data. The buffer retains at least the last

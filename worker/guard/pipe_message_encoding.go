@@ -92,6 +92,8 @@ type Output struct {
 	Bytes int64  // total length, including bytes that were not stored
 	Tail  []byte // the last bytes of the stream
 	Fault string // why the file is incomplete; "" if it is complete up to the limit
+
+	Masked bool // a value of Request.Mask was replaced
 }
 
 // The flags of an encoded request.
@@ -168,13 +170,15 @@ func (r *Request) decode(b []byte) error {
 	return p.end()
 }
 
-// Bit flags that encode why the guard killed a command.
+// Bit flags that encode why the guard killed a command, and the other boolean fields of an End.
 const (
 	whyRevoked = 1 << iota
 	whyWarned
 	whyUnkillable
 	whyUnstarted
 	whyFinished
+	stdoutMasked
+	stderrMasked
 )
 
 // leftoversShift places End.Leftovers above the flags, where older workers ignore it. They would
@@ -188,7 +192,8 @@ const usageEnv = "MW_GUARD_USAGE"
 func (e *End) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, e.id)
 	why := bit(e.Revoked, whyRevoked) | bit(e.Warned, whyWarned) | bit(e.Unkillable, whyUnkillable) |
-		bit(e.Unstarted, whyUnstarted) | bit(e.finished, whyFinished)
+		bit(e.Unstarted, whyUnstarted) | bit(e.finished, whyFinished) |
+		bit(e.Stdout.Masked, stdoutMasked) | bit(e.Stderr.Masked, stderrMasked)
 	b = binary.AppendUvarint(b, why|uint64(e.Leftovers)<<leftoversShift)
 	b = binary.AppendUvarint(b, uint64(e.Errno))
 	b = binary.AppendUvarint(b, bit(e.GuardFault, 1))
@@ -211,6 +216,7 @@ func (e *End) decode(b []byte) error {
 	*e = End{
 		id: id, Revoked: why&whyRevoked != 0, Warned: why&whyWarned != 0, Unkillable: why&whyUnkillable != 0, Leftovers: int(why >> leftoversShift),
 		Unstarted: why&whyUnstarted != 0, finished: why&whyFinished != 0,
+		Stdout: Output{Masked: why&stdoutMasked != 0}, Stderr: Output{Masked: why&stderrMasked != 0},
 		Errno: syscall.Errno(p.uint()), GuardFault: p.uint() != 0, Code: int(p.int()), Signal: syscall.Signal(p.int()),
 	}
 	for _, o := range []*Output{&e.Stdout, &e.Stderr} {

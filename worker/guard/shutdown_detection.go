@@ -23,6 +23,13 @@ const shutdownEnv = "MW_GUARD_SHUTDOWN"
 // shutdownWindow is the longest expected time between the first and the last signal of a shutdown.
 const shutdownWindow = time.Second
 
+// confirmationWindow is how long after its own signal the guard waits for the owner to confirm a shutdown.
+const confirmationWindow = 3 * time.Second
+
+// ownerNumber replaces the command number in a "signal" frame if the owner itself is stopping. Older guards
+// ignore that frame.
+const ownerNumber = 0
+
 // minSyncAge is the age from which the exit of a command is worth a call of syncSignals.
 const minSyncAge = 20 * time.Millisecond
 
@@ -31,12 +38,14 @@ const minSyncAge = 20 * time.Millisecond
 var shutdownSignals = []os.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGCONT}
 
 // shutdownState records the signals that the guard itself has received. The guard has its own session
-// and process name, so such a signal was most likely sent to the commands too.
+// and process name, so such a signal was most likely sent to the commands too. It is a shutdown only if the
+// owner is stopping as well, because a command can signal the guard with "kill $PPID".
 type shutdownState struct {
 	signals chan os.Signal // nil if detection is off; received from only under guard.mu
 
 	// These fields are guarded by guard.mu.
-	announced, began time.Time
+	announced, signaled, began time.Time
+	confirmed                  bool // the owner is stopping
 }
 
 // watchShutdown turns on the detection of shutdowns.
@@ -74,10 +83,22 @@ func (g *guard) syncSignals() {
 			g.shutdown.announced = time.Now()
 			continue
 		}
-		g.shutdown.began = time.Now()
+		g.shutdown.signaled = time.Now()
 		for _, c := range g.children {
-			g.interruptLocked(c)
+			c.holdUntil = g.shutdown.signaled.Add(confirmationWindow)
 		}
+		g.checkShutdownLocked()
+	}
+}
+
+// checkShutdownLocked interrupts all commands if the guard was just signaled and the owner is stopping.
+func (g *guard) checkShutdownLocked() {
+	if !g.shutdown.confirmed || time.Since(g.shutdown.signaled) >= confirmationWindow {
+		return
+	}
+	g.shutdown.began = time.Now()
+	for _, c := range g.children {
+		g.interruptLocked(c)
 	}
 }
 
@@ -106,7 +127,7 @@ func (g *guard) holdLocked(c *child) time.Duration {
 	if g.shutdown.signals == nil {
 		return 0
 	}
-	hold := holdTime(&c.end, time.Since(c.began), c.Argv)
+	hold := max(holdTime(&c.end, time.Since(c.began), c.Argv), time.Until(c.holdUntil))
 	if !g.shutdown.announced.IsZero() {
 		hold = max(hold, shutdownWindow-time.Since(g.shutdown.announced))
 	}
@@ -125,9 +146,7 @@ func holdTime(e *End, ran time.Duration, argv []string) time.Duration {
 		return shutdownWindow / 4
 	case ran < brief:
 		return 0
-	case slices.ContainsFunc(argv, trapsTermination):
-		return min(ran, shutdownWindow)
-	case e.Code != 0 || e.Signal != 0:
+	case e.Code != 0 || e.Signal != 0 || slices.ContainsFunc(argv, trapsTermination):
 		return min(ran/10, shutdownWindow)
 	case ran >= long:
 		return min(ran/1000, shutdownWindow)
@@ -149,12 +168,14 @@ func (e *End) Terminated() bool {
 
 func (e *End) endedBy(sig syscall.Signal) bool { return e.Signal == sig || e.Code == 128+int(sig) }
 
-// ExpectShutdown announces that the owner has received a signal, which may be about to reach the commands
+// ExpectShutdown announces that the owner is stopping. Its signal may be about to reach the commands
 // and the guard too. For the next second, the guard delays the reports of exits.
 func (l *Launcher) ExpectShutdown() {
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.link != nil {
-		_ = l.link.cmd.Process.Signal(syscall.SIGCONT)
+	p := l.link
+	l.mu.Unlock()
+	if p != nil {
+		_ = p.cmd.Process.Signal(syscall.SIGCONT) // An exit can overtake a frame, but not a signal.
+		p.write(appendCommand(nil, frameSignal, ownerNumber, int(syscall.SIGTERM)))
 	}
 }

@@ -239,6 +239,9 @@ func (g *guard) signal(id uint64, sig syscall.Signal) {
 	defer g.mu.Unlock()
 	c := g.children[id]
 	switch {
+	case id == ownerNumber:
+		g.shutdown.confirmed = true
+		g.checkShutdownLocked()
 	case c == nil || c.reaped: // already exited
 	case c.pid == 0:
 		c.signal = sig

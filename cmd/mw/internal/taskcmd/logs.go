@@ -7,12 +7,14 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
+	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -114,6 +116,7 @@ func showLogs(c *cli.Context, client ops.Queue, id task.ID, out *logOutput) erro
 	switch {
 	case err == nil:
 		out.stderr.written = r.Last.StderrBytes > 0 || len(r.Last.Stderr) > 0
+		noteMaskedStdout(r, out)
 		return out.copy(c.Context, func(ctx context.Context, stream submit.Stream, w io.Writer) error {
 			return client.Output(ctx, ref, r, stream, w)
 		})
@@ -123,15 +126,23 @@ func showLogs(c *cli.Context, client ops.Queue, id task.ID, out *logOutput) erro
 		return showLatestAttempt(c.Context, client, id, out)
 	}
 	follow := func(stdout, stderr io.Writer) error {
-		_, err := client.Follow(c.Context, ref, submit.Follower{Stdout: stdout, Stderr: stderr, Unreachable: foreground.WarnUnreachable, Attempt: func(n int, worker string) {
+		r, err := client.Follow(c.Context, ref, submit.Follower{Stdout: stdout, Stderr: stderr, Unreachable: foreground.WarnUnreachable, Attempt: func(n int, worker string) {
 			console.Notef("attempt %d of %s, on %s", n, id, worker)
 		}})
+		noteMaskedStdout(r, out)
 		return foreground.ReportPartial(err)
 	}
 	if c.Bool("both") {
 		return console.WithMergedLineWriters(&out.stdout, &out.stderr, follow)
 	}
 	return follow(&out.stdout, &out.stderr)
+}
+
+// noteMaskedStdout prints a warning if stdout is selected and masking has changed it.
+func noteMaskedStdout(r submit.Result, out *logOutput) {
+	if out.stdout.w != io.Discard && strings.Contains(r.Last.Warning, attempts.MaskedStdoutWarning) {
+		console.Notef("warning: %s: %s", r.ID, attempts.MaskedStdoutWarning)
+	}
 }
 
 // showLatestAttempt prints the output of the running attempt. If no attempt is running, it prints the

@@ -100,3 +100,5 @@ export function Related({task}) {
     ${retries?.total > 1 && html`<${RelatedTable} title="Original and retries" ...${retries} more=${href('tasks', {retry_root: root})} />`}
   <//>`;
 }
+
+export const MaskedResult = () => html`<p class="error">The value of a secret was replaced with *** in this result.</p>`;

@@ -24,7 +24,7 @@ export async function loadElements(id, params, signal) {
   const byID = new Map((page.elements ??= []).map(element => [element.id, element]));
   const select = page.elements.filter(element => !['waiting', 'running'].includes(element.state)).map(element => element.id.split('.')[1]);
   try {
-    if (select.length > 0) await stream('POST', `tasks/${id}/elements/results`, {body: {select}, signal}, row => Object.assign(byID.get(row.id), {result: textOf(row.result), missing: row.result_missing}));
+    if (select.length > 0) await stream('POST', `tasks/${id}/elements/results`, {body: {select}, signal}, row => Object.assign(byID.get(row.id), {result: textOf(row.result), missing: row.result_missing, masked: row.result_masked}));
   } catch (error) {
     if (error.name === 'AbortError' || error.isOutage) throw error;
     page.warning ??= error.message;
@@ -97,6 +97,7 @@ function Elements({task, params, interval, causes}) {
         ['State', e => html`<${State} state=${e.state} />`],
         has(errorOf) && ['Error', e => html`<span class="error" title=${errorOf(e) || undefined}>${errorOf(e)}</span>`, 'grow optional'],
         has(e => e.result || e.missing) && ['Result', e => e.missing ? html`<em>unavailable</em>` : e.result?.slice(0, 200), 'grow mono optional'],
+        has(e => e.masked) && ['Warning', e => e.masked && 'secret masked in result', 'optional'],
         ['Duration', e => e.record ? elapsed(e.record.started, e.record.ended) : elapsed(e.progress?.started), 'number optional'],
         ['Memory', e => e.record?.peak_memory && bytes(e.record.peak_memory), 'number optional'],
         ['Worker', e => html`<${WorkerLink} instance=${e.worker} />`, 'optional clip'],

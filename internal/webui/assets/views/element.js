@@ -8,7 +8,7 @@ import {prettyJSON} from '../lib/json.js';
 import {Output} from '../lib/output.js';
 import {useGet, usePoll} from '../lib/poll.js';
 import {href, navigate} from '../lib/router.js';
-import {Failure, Private, usageFacts} from '../lib/task_parts.js';
+import {Failure, MaskedResult, Private, usageFacts} from '../lib/task_parts.js';
 import {loadElements} from './array.js';
 
 function Action({id, number, isFinished}) {
@@ -39,6 +39,7 @@ export function Element({id, element: number}) {
   return html`<>
     ${header}
     ${poll.data.warning && html`<${Notice}>${poll.data.warning}<//>`}
+    ${record?.warning && html`<${Notice}>${record.warning}<//>`}
     <${Failure} attempt=${record} />
     <div class="columns">
       <div>${record ? html`<${Output} id=${task.id} element=${number} version=${record.ended} />` : html`<${Notice} tone="waiting">${isFinished ? 'No worker has output of this element.' : 'The output appears when the element has finished.'}<//>`}</div>
@@ -48,7 +49,10 @@ export function Element({id, element: number}) {
           ...usageFacts(record ?? {worker: element.worker, started: element.progress?.started}, task.spec.needs),
           ['Progress', element.progress?.text], ['Ended', record?.ended && dateTime(record.ended)],
         ]} /><//>
-        ${(element.result || element.missing) && html`<${Card} title="Result" padded><pre class="command" tabindex="0">${element.missing ? 'The result is unavailable.' : prettyJSON(element.result)}</pre><//>`}
+        ${(element.result || element.missing) && html`<${Card} title="Result" padded>
+          <pre class="command" tabindex="0">${element.missing ? 'The result is unavailable.' : prettyJSON(element.result)}</pre>
+          ${element.masked && html`<${MaskedResult} />`}
+        <//>`}
       </div>
     </div>
   <//>`;

@@ -10,7 +10,7 @@ import {Output} from '../lib/output.js';
 import {useGet, usePoll} from '../lib/poll.js';
 import {href, withParams} from '../lib/router.js';
 import {kindOf} from '../lib/task_actions.js';
-import {Failure, Private, Related, Settings, TaskHeader, usageFacts} from '../lib/task_parts.js';
+import {Failure, MaskedResult, Private, Related, Settings, TaskHeader, usageFacts} from '../lib/task_parts.js';
 import {JobArray} from './array.js';
 import {Workflow} from './workflow.js';
 
@@ -30,6 +30,7 @@ function Result({task}) {
   return html`<${Card} title="Result" id="result" tools=${poll.data && html`<button onClick=${() => download(`tasks/${task.id}/result`, {}, `${short(task.id)}.result`)}><${Icon} name="download" />Download</button>`}>
     ${text === undefined ? html`<${Pending} poll=${poll} />` : html`<div class="padded">
       <pre class="command" tabindex="0">${prettyJSON(text.slice(0, maxResult))}</pre>
+      ${task.last.result_masked && html`<${MaskedResult} />`}
       ${text.length > maxResult && html`<p class="muted">Only the first ${bytes(maxResult)} are shown.</p>`}
     </div>`}
   <//>`;

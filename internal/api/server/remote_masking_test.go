@@ -1,0 +1,38 @@
+package server
+
+import (
+	"testing"
+
+	"github.com/mwqueue/mw/internal/attempts"
+	"github.com/mwqueue/mw/internal/ops"
+)
+
+func TestLongRemoteMaskingIsRecordedWithoutStore(t *testing.T) {
+	t.Parallel()
+	f := newFixtureWithStore(t, "")
+	w, c := f.register(`{"name":"r","handlers":["remote"],"ttl":"1h"}`), f.client("alice")
+	f.expect(204, "", "alice", "PUT /v1/secrets/KEY", `{"value":"postgres"}`)
+
+	id := f.submit("alice", `{"handler":"remote","secret":{"KEY":"KEY"}}`)
+	w.report(w.next(), `"outcome":"done","stdout":"postgres"`)
+	if r := must(c.Wait(t.Context(), ops.Ref{ID: id})); r.Last.Warning != attempts.MaskedStdoutWarning {
+		t.Errorf("the warning is %q for the output %q", r.Last.Warning, r.Last.Stdout)
+	}
+
+	id = f.submit("alice", `{"handler":"remote","secret":{"KEY":"KEY"},"values":["postgres_orders","users"]}`)
+	for range 2 {
+		j := w.next()
+		w.report(j, `"outcome":"done","result":`+string(j.Payload))
+	}
+	must(c.Wait(t.Context(), ops.Ref{ID: id}))
+	masked := ""
+	must(0, c.ElementResults(t.Context(), must(c.Select(t.Context(), id)), func(r ops.ElementResult) error {
+		if r.ResultMasked {
+			masked += string(r.Result)
+		}
+		return nil
+	}))
+	if masked != "***_orders" {
+		t.Errorf("the masked results are %q", masked)
+	}
+}
