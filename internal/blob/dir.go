@@ -93,6 +93,23 @@ func (s *sizedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// makeDirs creates a directory in the store, with its ancestors. It never recreates a root that has disappeared.
+func (d *Dir) makeDirs(dir string) error {
+	if dir == path.Dir(dir) {
+		return nil
+	}
+	err := os.Mkdir(d.path(dir), 0o700)
+	if errors.Is(err, fs.ErrNotExist) {
+		if err = d.makeDirs(path.Dir(dir)); err == nil {
+			err = os.Mkdir(d.path(dir), 0o700)
+		}
+	}
+	if errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	return err
+}
+
 func (d *Dir) write(key string, r io.Reader) error {
 	_ = os.Mkdir(d.path(tempDir), 0o700) // a copy of the store may lack this directory
 	f, err := os.CreateTemp(d.path(tempDir), "")
@@ -103,7 +120,7 @@ func (d *Dir) write(key string, r io.Reader) error {
 		err = f.Sync()
 	}
 	if err = cmp.Or(err, f.Close()); err == nil {
-		err = os.MkdirAll(d.path(path.Dir(key)), 0o700)
+		err = d.makeDirs(path.Dir(key))
 	}
 	if err == nil {
 		err = os.Rename(f.Name(), d.path(key))
