@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/web"
 	"github.com/mwqueue/mw/worker"
@@ -43,7 +44,8 @@ type Config struct {
 	Handlers map[string]worker.Handler
 	Guard    []string
 
-	// Store is passed to each master as master.Config.DefaultStore.
+	// Store is passed to each master as master.Config.DefaultStore. If the store has been deleted,
+	// [Queue.Run] creates an empty store.
 	Store string
 
 	// ContainerRuntime is passed to each worker; see worker.Config.
@@ -185,6 +187,9 @@ func (q *Queue) Run(ctx context.Context) error {
 	defer fail(nil)
 	server := newComponentGroup(fail)
 	server.run(q.server.Run)
+	if err := q.replaceMissingStore(ctx); err != nil && ctx.Err() == nil {
+		q.cfg.Log.Warn().Err(err).Msg("cannot create the blob store")
+	}
 	masters := newComponentGroup(fail)
 	for _, m := range q.masters {
 		masters.run(m.Run)
@@ -201,6 +206,23 @@ func (q *Queue) Run(ctx context.Context) error {
 	}
 	server.stopAndWait()
 	return context.Cause(ctx)
+}
+
+// replaceMissingStore keeps tasks from waiting for a deleted store. No other machine can have it.
+func (q *Queue) replaceMissingStore(ctx context.Context) error {
+	if q.cfg.Store == "" || ctx.Err() != nil {
+		return nil
+	}
+	s, err := coordinator.Connect(ctx, q.Coordinator())
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	replaced, err := blobstore.ReplaceMissingDefault(ctx, s, q.cfg.Store)
+	if replaced {
+		q.cfg.Log.Warn().Str("store", q.cfg.Store).Msg(`replaced the missing blob store; "mw store verify" lists the lost blobs`)
+	}
+	return err
 }
 
 // A componentGroup is a set of components that are stopped together.

@@ -157,7 +157,6 @@ var accessTable = []struct {
 
 	// Only masters may change the store, because it receives the output of every task.
 	{blobstorePath, Access{Read: RoleViewer, Write: RoleMaster, Create: RoleMaster, Delete: RoleMaster}},
-	{blobstorePath + "/restored", Access{Read: RoleViewer, Write: RoleMaster, Create: RoleMaster, Delete: RoleMaster}}, // a restore copies the parent's ACL
 	{blobstorePath + "/upload-key", Access{Read: RoleClient}},
 	{blobstorePath + "/uploaded", Access{Read: RoleViewer, Write: RoleClient}},
 	{blobstorePath + "/pins", Access{Read: RoleViewer, Create: RoleClient, Delete: RoleMaster}},

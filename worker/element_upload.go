@@ -104,7 +104,7 @@ func (b *blobAccess) putSegment(ctx context.Context, namespace string, s blobsto
 	if b.refusal(ctx, 1) != nil {
 		return
 	}
-	s.Submitted, _ = b.Submitted(ctx, namespace) // readers also accept a segment without this time
+	b.Label(ctx, namespace, &s)
 	var items []spool.Item
 	for key, data := range s.Blobs(namespace) {
 		items = append(items, spool.Item{Key: key, Source: blob.Bytes(data)})

@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/restorelog"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/turns"
@@ -100,6 +101,9 @@ func (i *instance) tryRegister(ctx context.Context, data []byte) error {
 	}
 	i.tree = attempts.TreeID(tasks)
 	i.w.dir.outputs.SetTree(i.tree)
+	if err := i.labelSharedOutput(ctx); err != nil {
+		return err
+	}
 	_, err = i.createRegistration(ctx,
 		coordinator.CreateOp(task.AssignmentsPath(i.name), i.w.drain, coordinator.Persistent),
 		coordinator.CreateOp(task.WorkerPath(i.name), data, coordinator.Ephemeral))
@@ -279,4 +283,19 @@ func handBackAll(ctx context.Context, s registrationClient, instance string, kee
 		n++
 	}
 	return n, nil
+}
+
+// labelSharedOutput records in Config.Keep which restored copy of the cluster the worker belongs to.
+func (i *instance) labelSharedOutput(ctx context.Context) error {
+	if i.w.cfg.Keep == "" {
+		return nil
+	}
+	data, _, err := i.s.Get(ctx, restorelog.Path)
+	if err != nil {
+		return err
+	}
+	if err := i.w.dir.outputs.SetRestores(restorelog.Parse(data)); err != nil { // a failing disk does not stop a worker
+		i.log.Warn().Err(err).Msg("cannot record the cluster's restore in the shared output directory")
+	}
+	return nil
 }

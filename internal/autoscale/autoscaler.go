@@ -28,6 +28,7 @@ import (
 	"github.com/mwqueue/mw/internal/autoscale/ticket"
 	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/internal/placement"
+	"github.com/mwqueue/mw/internal/restorelog"
 	"github.com/mwqueue/mw/metrics"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
@@ -208,6 +209,10 @@ func (a *Autoscaler) readMembers(ctx context.Context, s *coordinator.Session) ([
 			return nil, err
 		}
 	}
+	restoredAt, err := readRestoreZxid(ctx, s)
+	if err != nil {
+		return nil, err
+	}
 	members, position := make([]member, len(tickets)), make(map[ticket.Ticket]int)
 	var reads []coordinator.Read
 	for _, t := range tickets {
@@ -218,6 +223,7 @@ func (a *Autoscaler) readMembers(ctx context.Context, s *coordinator.Session) ([
 			return nil, got.Err
 		}
 		members[i], position[tickets[i]] = member{Ticket: tickets[i], hasTicket: true, joined: got.Stat.Version > 0, job: jobs[i]}, i
+		members[i].restored = got.Stat.Czxid <= restoredAt
 	}
 
 	instances, _, err := s.Children(ctx, task.WorkersPath)
@@ -250,6 +256,18 @@ func (a *Autoscaler) readMembers(ctx context.Context, s *coordinator.Session) ([
 		m.idle = assignments.Stat.NumChildren == 0 && !w.Draining && !task.ParseDrain(assignments.Bytes).Draining
 	}
 	return members, nil
+}
+
+// readRestoreZxid returns the last transaction before the cluster's latest restore, or 0.
+func readRestoreZxid(ctx context.Context, s *coordinator.Session) (int64, error) {
+	data, stat, err := s.Get(ctx, restorelog.Path)
+	if errors.Is(err, coordinator.ErrNoNode) {
+		err = nil
+	}
+	if len(restorelog.Parse(data)) == 0 {
+		return 0, err
+	}
+	return stat.Mzxid, nil
 }
 
 func (a *Autoscaler) listTickets(ctx context.Context, s *coordinator.Session) (tickets []ticket.Ticket, err error) {
@@ -310,7 +328,7 @@ func (a *Autoscaler) releasePermanent(ctx context.Context, s *coordinator.Sessio
 	members, err := a.readMembers(ctx, s)
 	for _, m := range members {
 		if m.Permanent && m.hasTicket {
-			err = errors.Join(err, a.revoke(ctx, lock, revocation{Ticket: m.Ticket, cancel: !m.joined}))
+			err = errors.Join(err, a.revoke(ctx, lock, revocation{Ticket: m.Ticket, cancel: m.isCancellable()}))
 		}
 	}
 	return err

@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/autoscale/ticket"
 	"github.com/mwqueue/mw/internal/placement"
+	"github.com/mwqueue/mw/internal/restorelog"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
 	"github.com/mwqueue/mw/zkserver/zktest"
@@ -203,4 +204,30 @@ func TestShellLine(t *testing.T) {
 	if want := "[--label=a=b c][][it's $HOME][a;b][a\nb]"; err != nil || string(out) != want {
 		t.Errorf("got %q, %v; want %q", out, err, want)
 	}
+}
+
+func TestJobsFromBeforeARestoreAreNotCancelled(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.waiting, f.job = 1, Job{State: Running}
+		stop := f.run()
+		f.after(3, "[1]")
+		stop()
+		s, err := coordinator.Connect(f.t.Context(), f.cfg.Coordinator)
+		if err != nil {
+			f.t.Fatal(err)
+		}
+		defer s.Close()
+		if _, err := s.Create(f.t.Context(), restorelog.Path, restorelog.Append(nil, "r1"), coordinator.Persistent); err != nil {
+			f.t.Fatal(err)
+		}
+		f.run()
+		for want, started := range []string{"[1 2]", "[1 2 3]"} { // each worker exceeds the start timeout
+			f.after(45, started)
+			f.with(func() {
+				if f.cancelled != want {
+					f.t.Errorf("%d jobs were cancelled, want %d", f.cancelled, want)
+				}
+			})
+		}
+	})
 }

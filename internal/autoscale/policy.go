@@ -27,12 +27,17 @@ const (
 type member struct {
 	ticket.Ticket
 	hasTicket  bool
+	restored   bool // the ticket comes from a backup
 	job        Job
 	joined     bool // the worker has registered at some time
 	registered bool
 	idle       bool      // the worker accepts tasks and has none
 	deadline   time.Time // see [task.Registration].Deadline
 }
+
+// isCancellable reports whether the job must be cancelled together with the ticket. The job of a restored
+// ticket may be a worker of the original cluster. Otherwise, its worker exits for lack of a ticket.
+func (m member) isCancellable() bool { return !m.joined && !m.restored }
 
 // A phase holds the properties of a member whose duration matters.
 type phase struct{ queued, joined, registered bool }
@@ -147,7 +152,7 @@ func (p *policy) trackPhases(members []member, now time.Time) {
 // revocationOf reports whether a member's ticket must be deleted. The permanent parameter is the
 // number of permanent members that are kept so far.
 func (p *policy) revocationOf(m member, permanent int, now time.Time) (r revocation, ok bool) {
-	r = revocation{Ticket: m.Ticket, cancel: !m.joined}
+	r = revocation{Ticket: m.Ticket, cancel: m.isCancellable()}
 	age := now.Sub(p.phases[m.Ticket].since)
 	switch {
 	case !m.hasTicket:

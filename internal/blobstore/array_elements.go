@@ -14,6 +14,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/blob"
+	"github.com/mwqueue/mw/internal/restorelog"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -38,19 +39,45 @@ type Segment struct {
 	Elements []Element       `json:"elements,omitempty"`
 	Silent   []SilentElement `json:"silent,omitempty"`
 
-	// Submitted is the result of [Client.Submitted]. It distinguishes arrays with the same ID, which a
-	// copied or rolled-back cluster issues again.
-	Submitted int64 `json:"submitted,omitempty"`
+	// These fields distinguish the copies of a cluster that share a store. See [Client.Label].
+	Submitted int64  `json:"submitted,omitempty"` // a copied or rolled-back cluster issues IDs again
+	Restore   string `json:"restore,omitempty"`   // a restored cluster runs unfinished arrays again
 }
 
-// Submitted returns the time at which a namespace's task was submitted, in Unix milliseconds on
-// ZooKeeper's clock. It returns 0 if the time is unknown.
-func (c *Client) Submitted(ctx context.Context, namespace string) (millis int64, err error) {
+// Label records in a segment which copy of the cluster has run its elements. If ZooKeeper is
+// unavailable, the segment may remain unlabeled, and every copy accepts it.
+func (c *Client) Label(ctx context.Context, namespace string, s *Segment) {
+	o, err := c.readOrigin(ctx, namespace)
+	if err == nil {
+		c.restore.Store(new(o.restores.Label()))
+	}
+	s.Submitted = o.submitted
+	if label := c.restore.Load(); label != nil {
+		s.Restore = *label
+	}
+}
+
+// An origin identifies an array among the copies of a cluster.
+type origin struct {
+	submitted int64 // in Unix milliseconds on ZooKeeper's clock; 0 if unknown
+	restores  restorelog.Log
+}
+
+// excludes reports whether a segment belongs to another copy of the cluster.
+func (o origin) excludes(s Segment) bool {
+	isOtherArray := s.Submitted != 0 && o.submitted != 0 && s.Submitted != o.submitted
+	return isOtherArray || s.Restore != "" && o.restores.Rank(s.Restore) == 0
+}
+
+func (c *Client) readOrigin(ctx context.Context, namespace string) (o origin, err error) {
 	n, _ := task.ParseSeq(path.Base(namespace))
-	err = c.withSession(ctx, func(s *coordinator.Session) error {
+	err = c.withSession(ctx, func(s *coordinator.Session) (err error) {
+		if o.restores, err = readRestores(ctx, s); err != nil {
+			return err
+		}
 		stat, exists, err := s.Exists(ctx, task.Path(n.TaskID()))
 		if exists {
-			millis = stat.Ctime.UnixMilli()
+			o.submitted = stat.Ctime.UnixMilli()
 		}
 		if exists || err != nil {
 			return err
@@ -60,11 +87,11 @@ func (c *Client) Submitted(ctx context.Context, namespace string) (millis int64,
 			return nil
 		}
 		if f, _ := task.ParseHistory(task.HistoryOf(n), data).Find(n); !f.Submitted.IsZero() {
-			millis = f.Submitted.UnixMilli()
+			o.submitted = f.Submitted.UnixMilli()
 		}
 		return err
 	})
-	return millis, err
+	return o, err
 }
 
 // A SilentElement is the record of an element that succeeded without output. It holds the position,
@@ -94,7 +121,7 @@ func (s Segment) Blobs(namespace string) map[string][]byte {
 	partOf := func(position int) *part {
 		p := parts[position/segmentBlock]
 		if p == nil {
-			p = &part{Segment{Worker: s.Worker, Submitted: s.Submitted}, position, position}
+			p = &part{Segment{Worker: s.Worker, Submitted: s.Submitted, Restore: s.Restore}, position, position}
 			parts[position/segmentBlock] = p
 		}
 		p.first, p.last = min(p.first, position), max(p.last, position)
@@ -124,11 +151,25 @@ type ElementReader struct {
 	store     blob.Store
 	namespace string
 	last      int
-	submitted int64 // read by the first lookup
+	origin    origin // read by the first lookup
 
-	block   int             // the block whose segments have been listed; -1 before the first lookup
-	unread  []segmentKey    // sorted by first position
-	records map[int]Element // the latest attempts in the segments that have been read
+	block   int                   // the block whose segments have been listed; -1 before the first lookup
+	unread  []segmentKey          // sorted by first position
+	records map[int]rankedElement // the latest attempts in the segments that have been read
+}
+
+type rankedElement struct {
+	Element
+	rank int // see restorelog.Log.Rank; 0 if the segment is unlabeled
+}
+
+// replaces is like [Element.IsAfter], but an attempt after a restore also replaces the attempts that
+// the original cluster has made since the backup.
+func (e rankedElement) replaces(other rankedElement) bool {
+	if e.rank != other.rank && min(e.rank, other.rank) > 0 {
+		return e.rank > other.rank
+	}
+	return e.IsAfter(other.Element)
 }
 
 type segmentKey struct {
@@ -153,23 +194,23 @@ func (r *ElementReader) Find(ctx context.Context, position int) (e Element, foun
 			return e, false, err
 		}
 	}
-	e, found = r.records[position]
+	ranked, found := r.records[position]
 	delete(r.records, position)
-	return e, found, nil
+	return ranked.Element, found, nil
 }
 
 func (r *ElementReader) list(ctx context.Context, block int) error {
 	keys, err := r.store.List(ctx, segmentDir(r.namespace, block))
 	if err == nil && r.block < 0 {
 		err = r.store.Retry(ctx, func() (err error) {
-			r.submitted, err = r.client.Submitted(ctx, r.namespace)
+			r.origin, err = r.client.readOrigin(ctx, r.namespace)
 			return err
 		})
 	}
 	if err != nil {
 		return err
 	}
-	r.block, r.unread, r.records = block, nil, map[int]Element{}
+	r.block, r.unread, r.records = block, nil, map[int]rankedElement{}
 	for _, key := range keys {
 		s := segmentKey{key: key}
 		if _, err := fmt.Sscanf(path.Base(key), "%d-%d.", &s.first, &s.last); err == nil && s.first <= r.last {
@@ -200,7 +241,7 @@ func (r *ElementReader) readAhead(ctx context.Context, from int) error {
 	}
 	r.unread = r.unread[len(segments):]
 	for _, s := range segments {
-		if s.Submitted != 0 && r.submitted != 0 && s.Submitted != r.submitted {
+		if r.origin.excludes(s) {
 			continue
 		}
 		for _, e := range s.Silent {
@@ -209,9 +250,11 @@ func (r *ElementReader) readAhead(ctx context.Context, from int) error {
 				Outcome: task.OutcomeDone, Started: started, Ended: started.Add(time.Duration(e[3]) * time.Microsecond), CPUMillis: e[4], PeakMemory: e[5],
 			}})
 		}
-		for _, e := range s.Elements {
+		rank := r.origin.restores.Rank(s.Restore)
+		for _, element := range s.Elements {
+			e := rankedElement{element, rank}
 			e.Worker, e.Artifacts.Namespace = s.Worker, r.namespace
-			if had, ok := r.records[e.Position]; e.Position >= from && (!ok || e.IsAfter(had)) {
+			if had, ok := r.records[e.Position]; e.Position >= from && (!ok || e.replaces(had)) {
 				r.records[e.Position] = e
 			}
 		}

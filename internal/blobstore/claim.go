@@ -2,6 +2,7 @@ package blobstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/attempts"
+	"github.com/mwqueue/mw/internal/restorelog"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -37,7 +39,7 @@ type claim struct {
 // or adopts a store.
 type incarnation struct {
 	Name    string   `json:"incarnation,omitempty"`
-	Restore string   `json:"restore,omitempty"` // the data of RestoredPath
+	Restore string   `json:"restore,omitempty"` // see restorelog.Log.Label
 	Tree    string   `json:"tree,omitempty"`    // see attempts.TreeID
 	First   task.Seq `json:"first,omitempty"`   // the first task number that the incarnation issues
 }
@@ -54,7 +56,7 @@ const maxTokens = 32
 // judge ends the claim if the cluster has been restored, or if the store has another cluster's token.
 func (c *claim) judge(restore, token string) {
 	switch {
-	case c.Restore != restore:
+	case cmp.Or(c.Restore, restorelog.Original) != restore:
 		c.Lost = lostByRestore
 	case c.Lost == "" && token != "" && !slices.Contains(c.Tokens, token):
 		c.Lost = lostToOther
@@ -81,20 +83,20 @@ func (c claim) suspension() string {
 
 // newIncarnation returns an incarnation that begins with the cluster's current state.
 func newIncarnation(ctx context.Context, s *coordinator.Session) (incarnation, error) {
-	restore, err := readRestore(ctx, s)
+	restores, err := readRestores(ctx, s)
 	if err != nil {
 		return incarnation{}, err
 	}
 	tree, next, err := readCounter(ctx, s)
-	return incarnation{rand.Text(), restore, tree, next}, err
+	return incarnation{rand.Text(), restores.Label(), tree, next}, err
 }
 
-func readRestore(ctx context.Context, s *coordinator.Session) (string, error) {
-	data, _, err := s.Get(ctx, RestoredPath)
+func readRestores(ctx context.Context, s *coordinator.Session) (restorelog.Log, error) {
+	data, _, err := s.Get(ctx, restorelog.Path)
 	if errors.Is(err, coordinator.ErrNoNode) {
 		err = nil
 	}
-	return string(data), err
+	return restorelog.Parse(data), err
 }
 
 // readCounter returns the ID of the znode tree and the number of the next task.

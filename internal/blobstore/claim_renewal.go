@@ -138,10 +138,10 @@ func (m *claimant) inspect(ctx context.Context, store *openStore) (c claim, toke
 	if err != nil {
 		return c, "", err
 	}
-	restore, err := readRestore(ctx, m.s)
+	restores, err := readRestores(ctx, m.s)
 	if err == nil {
 		c, err = updateClaim(ctx, m.s, store.root.storeID(), func(c *claim) {
-			c.judge(restore, token)
+			c.judge(restores.Label(), token)
 			c.noteLocation(store.root)
 		})
 	}

@@ -167,17 +167,45 @@ func TestArraysWithAReusedIDKeepTheirOwnRecords(t *testing.T) {
 		for name, c := range sites {
 			time.Sleep(time.Second)
 			namespace = Must(c.Namespace(c.ctx, c.submit(task.Spec{Shell: "true"})))
-			segment := Segment{Worker: name, Elements: []Element{{Number: 1}}, Submitted: Must(c.Submitted(c.ctx, namespace))}
-			for key, data := range segment.Blobs(namespace) {
-				Must(0, c.Store(0).Put(c.ctx, key, blob.Bytes(data)))
-			}
+			c.putElement(namespace, name, Element{Number: 1})
 		}
 		for name, c := range sites {
-			if e, _, err := c.NewElementReader(c.Store(0), namespace, 0).Find(c.ctx, 0); e.Worker != name {
-				t.Errorf("the %s has read the record of %q, with the error %v", name, e.Worker, err)
-			}
+			c.wantElement(namespace, 0, name)
 		}
 	})
+}
+
+func TestRestoredCopiesOfAnArrayKeepTheirOwnRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		NewMemory(t)
+		live := newSite(t, "s3://bucket")
+		namespace := Must(live.Namespace(live.ctx, live.submit(task.Spec{Shell: "true"})))
+		live.putElement(namespace, "before", Element{Number: 1})
+		sites := []*site{openSite(t, live.disk).markRestored(), live, openSite(t, live.disk).markRestored()}
+		for i, c := range sites {
+			c.putElement(namespace, fmt.Sprint(i), Element{Position: 1, Number: 1 + i})
+		}
+		for i, c := range sites {
+			c.wantElement(namespace, 0, "before")
+			c.wantElement(namespace, 1, fmt.Sprint(i))
+		}
+		sites[0].markRestored().wantElement(namespace, 1, "0")
+	})
+}
+
+func (c *site) putElement(namespace, worker string, e Element) {
+	segment := Segment{Worker: worker, Elements: []Element{e}}
+	c.Label(c.ctx, namespace, &segment)
+	for key, data := range segment.Blobs(namespace) {
+		Must(0, c.Store(0).Put(c.ctx, key, blob.Bytes(data)))
+	}
+}
+
+func (c *site) wantElement(namespace string, position int, worker string) {
+	c.t.Helper()
+	if e, _, err := c.NewElementReader(c.Store(0), namespace, position).Find(c.ctx, position); e.Worker != worker {
+		c.t.Errorf("got the record of %q and the error %v, want the record of %q", e.Worker, err, worker)
+	}
 }
 
 func TestCollectionFreesAFullStore(t *testing.T) {

@@ -30,6 +30,8 @@ type Client struct {
 
 	hadStore atomic.Bool // the latest settings that Watch received have a store
 
+	restore atomic.Pointer[string] // the latest label that Label has read
+
 	uncounted uncounted
 }
 

@@ -31,7 +31,7 @@ const budgetRemedy = `raise the budget with "mw store set --budget", or remove o
 var remedies = map[string]string{
 	StateFull:        `add space, or remove old tasks with "mw rm"`,
 	StateUnwritable:  "give the masters write access to the store",
-	StateMissing:     "mount or restore the store, or start a master that has it",
+	StateMissing:     `mount or restore the store, or start a master that has it; if it is lost, run "mw store set --new" with its location`,
 	StateUnavailable: "check that a master is running, can reach the store and has permission to use it",
 }
 

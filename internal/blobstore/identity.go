@@ -1,6 +1,7 @@
 package blobstore
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -53,18 +54,59 @@ func (v *Service) UseDefault(ctx context.Context, dir string) error {
 	if err != nil || !settings.Default {
 		return err
 	}
+	c, err := readClaim(ctx, v.s, settings.ID) // first, because another master may be creating the store
+	if err != nil {
+		return err
+	}
 	if _, err = openBackend(ctx, settings.root(), false); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	// The store is created only once. Afterward, a missing directory is a fault that an operator must see.
-	c, err := readClaim(ctx, v.s, settings.ID)
 	if _, existed := c.Generations[settings.root().place()]; existed {
 		return missingStoreError(settings.root(), fs.ErrNotExist)
 	}
-	if err == nil {
-		_, err = openBackend(ctx, settings.root(), true)
+	return createStore(ctx, v.s, settings.root())
+}
+
+// ReplaceMissingDefault gives the cluster another store if its default store is missing from dir: an
+// earlier store that dir has, or else an empty store with a new ID. It reports whether it has done so.
+// Only a cluster on a single machine may call it, because another master might have the store.
+func ReplaceMissingDefault(ctx context.Context, s *coordinator.Session, dir string) (replaced bool, err error) {
+	data, _, err := s.Get(ctx, Path)
+	if errors.Is(err, coordinator.ErrNoNode) {
+		return false, nil
 	}
-	return err
+	settings := parseSettings(data)
+	if !settings.Default {
+		return false, err
+	}
+	ids, err := storeIDs(ctx, s, settings.ID)
+	if err != nil {
+		return false, err
+	}
+	rootOf := func(id string) Location { return Settings{Location: Location{URL: dir}, ID: id}.root() }
+	found := slices.IndexFunc(ids, func(id string) bool {
+		_, err := openBackend(ctx, rootOf(id), false)
+		return !errors.Is(err, fs.ErrNotExist)
+	})
+	if found == 0 {
+		return false, nil
+	}
+	if err := noteCurrentStore(ctx, s, settings); err != nil {
+		return false, err
+	}
+	id := newStoreID()
+	if found > 0 {
+		id = ids[found]
+	} else if err := createStore(ctx, s, rootOf(id)); err != nil {
+		return false, err
+	}
+	uploaded, _, _ := readUploaded(ctx, s)
+	_, err = update(ctx, s, func(s *Settings) bool {
+		s.URL, s.ID, s.Usage, s.Counted = dir, id, Usage{}, uploaded
+		return true
+	})
+	return err == nil, err
 }
 
 // answer accepts or refuses the requested location, if this master is active.
@@ -87,7 +129,9 @@ func (v *Service) answer(ctx context.Context, settings Settings) {
 			s.Refused = refusal.Error()
 			return true
 		}
-		if s.Default = false; s.Location != settings.Requested || s.ID != id {
+		// The replacement of a lost default store still moves with the master's directory.
+		s.Default = s.Default && settings.RequestedNew && s.Location == settings.Requested
+		if s.Location != settings.Requested || s.ID != id {
 			s.Location, s.ID, s.Usage, s.Counted = settings.Requested, id, Usage{}, uploaded
 		}
 		return true
@@ -100,10 +144,8 @@ func chooseStore(ctx context.Context, s *coordinator.Session, settings Settings)
 	if err := settings.Requested.Check(); err != nil {
 		return "", err
 	}
-	if settings.URL != "" { // a store from 1.1.0 may have no claim yet
-		if _, err := updateClaim(ctx, s, settings.ID, func(c *claim) { c.noteLocation(settings.root()) }); err != nil {
-			return "", err
-		}
+	if err := noteCurrentStore(ctx, s, settings); err != nil {
+		return "", err
 	}
 	if !settings.RequestedNew {
 		if id, err := findStore(ctx, s, settings); id != "" || err != nil {
@@ -111,17 +153,30 @@ func chooseStore(ctx context.Context, s *coordinator.Session, settings Settings)
 		}
 	}
 	root := Settings{Location: settings.Requested, ID: newStoreID()}.root()
+	return root.storeID(), createStore(ctx, s, root)
+}
+
+// noteCurrentStore lets the cluster find its store again later. A store from 1.1.0 may have no claim yet.
+func noteCurrentStore(ctx context.Context, s *coordinator.Session, settings Settings) (err error) {
+	if settings.URL != "" {
+		_, err = updateClaim(ctx, s, settings.ID, func(c *claim) { c.noteLocation(settings.root()) })
+	}
+	return err
+}
+
+// createStore creates an empty store, and the cluster's claim to it.
+func createStore(ctx context.Context, s *coordinator.Session, root Location) error {
 	if _, err := openBackend(ctx, root, true); err != nil {
-		return "", err
+		return err
 	}
 	first, err := newIncarnation(ctx, s)
 	if err == nil {
 		_, err = updateClaim(ctx, s, root.storeID(), func(c *claim) {
-			c.incarnation = first
+			c.incarnation = cmp.Or(c.incarnation, first)
 			c.noteLocation(root)
 		})
 	}
-	return root.storeID(), err
+	return err
 }
 
 // findStore returns the ID of the cluster's store at the requested location, or "" if there is
@@ -160,7 +215,7 @@ func findStore(ctx context.Context, s *coordinator.Session, settings Settings) (
 
 func missingStoreError(root Location, cause error) error {
 	return fmt.Errorf(`the store %s is missing from %s (%v); mount or restore it, or start the master that has it; `+
-		`if its blobs are lost, create an empty store with "mw store set --new"`,
+		`if its blobs are lost, create an empty store with "mw store set --new %[2]s"`,
 		root.storeID(), strings.TrimSuffix(root.URL, "/"+root.storeID()), cause)
 }
 

@@ -8,6 +8,10 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 
 func (c *site) set(url string) (Settings, error) {
@@ -71,5 +75,34 @@ func TestOutdatedDirectoryIsNotUsedUntilAnAdoption(t *testing.T) {
 		if want := (Fault{Reference{Referrer{Task: lost.id}, "stdout", lost.output}, problemMissing}); len(faults) != 1 || faults[0] != want {
 			t.Errorf("got %v and %v, want %v", faults, err, want)
 		}
+	})
+}
+
+func TestDefaultStoreIsMovedAndReplaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := filepath.Join(t.TempDir(), "blobs")
+		c := openSite(t, waltest.New(1))
+		Must(0, c.s.EnsureTree(c.ctx))
+		c.markRestored() // a store that is created after a restore needs no adoption
+		restart := func(dir string, wantReplaced bool) (id string) {
+			t.Helper()
+			c.stopMasters()
+			if got := Must(ReplaceMissingDefault(c.ctx, c.s, dir)); got != wantReplaced {
+				t.Fatalf("replaced: got %v, want %v", got, wantReplaced)
+			}
+			Must(0, NewService(c.s, zerolog.Logger{}).UseDefault(c.ctx, dir))
+			return Must(c.startMasters().Collect(c.ctx)).ID
+		}
+		first := restart(dir, false)
+		if restart(dir+"-empty", true) == first {
+			t.Error("the empty store has the ID of the missing store")
+		}
+		if restart(dir, true) != first {
+			t.Error("the store that has returned is not in use")
+		}
+		Must(c.Configure(c.ctx, Change{Location: &Location{URL: dir}, New: true}))
+		c.stopMasters()
+		Must(0, os.Rename(dir, dir+"-moved"))
+		restart(dir+"-moved", false)
 	})
 }

@@ -47,9 +47,6 @@ const (
 	sweepPath     = Path + "/sweep"
 	storesPath    = Path + "/stores"
 	adoptPath     = Path + "/adopt"
-
-	// RestoredPath gets new random data in each restore, which ends the cluster's claims.
-	RestoredPath = Path + "/restored"
 )
 
 // Capability is the capability of masters and workers to use a blob store.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/blob"
+	"github.com/mwqueue/mw/internal/restorelog"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
@@ -70,8 +71,8 @@ func (c *site) connect() *coordinator.Session { return Must(coordinator.Connect(
 
 // markRestored does what "mw server restore" adds to a plain copy.
 func (c *site) markRestored() *site {
-	_ = c.s.Delete(c.ctx, RestoredPath, coordinator.AnyVersion)
-	Must(c.s.Create(c.ctx, RestoredPath, []byte(rand.Text()), coordinator.Persistent))
+	data, _, err := c.s.Get(c.ctx, restorelog.Path)
+	Must(c.s.Set(c.ctx, restorelog.Path, restorelog.Append(Must(data, err), rand.Text()), coordinator.AnyVersion))
 	return c
 }
 

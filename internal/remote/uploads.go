@@ -187,7 +187,7 @@ func (w *Worker) uploadElements(ctx context.Context, reports []*report) {
 
 func (w *Worker) encodeSegment(ctx context.Context, reports []*report) (items []spool.Item) {
 	segment := blobstore.Segment{Worker: w.instance}
-	segment.Submitted, _ = w.blobs.Submitted(ctx, w.namespace(reports[0].job)) // Readers also accept a segment without this time.
+	w.blobs.Label(ctx, w.namespace(reports[0].job), &segment)
 	for _, r := range reports {
 		a := *r.record
 		if r.status == task.StatusDone && a.StdoutBytes+a.StderrBytes == 0 && len(a.Result)+a.ResultBytes+len(a.Error) == 0 {

@@ -1,6 +1,6 @@
 // Package restore edits the task queues in a znode tree while no server is running. It advances
 // their task counters, so that IDs that were issued after a backup are not issued again. It also
-// pauses their queues, and suspends the garbage collection of their blob stores.
+// pauses their queues, and records the restore.
 package restore
 
 import (
@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/internal/restorelog"
 	"github.com/mwqueue/mw/internal/taskcounter"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/tree"
@@ -168,30 +169,21 @@ func childACL(parent []tree.ACL) []tree.ACL {
 	return acl
 }
 
-// SuspendCollection keeps a cluster from deleting blobs until an operator hands the store over. It
-// reports whether the cluster has a blob store.
-func (e *Editor) SuspendCollection(c *Cluster) bool {
-	var parent, mark tree.Record
+// MarkRestored adds a restore to a cluster's [restorelog.Log]. The cluster then deletes no blobs until
+// an operator hands the store over. MarkRestored reports whether the cluster has a blob store.
+func (e *Editor) MarkRestored(c *Cluster) (hasStore bool) {
 	for r := range e.original.Records() {
 		switch r.Path {
 		case c.root + blobstore.Path:
-			parent = r
-		case c.root + blobstore.RestoredPath:
-			mark = r
+			var settings blobstore.Settings
+			hasStore = json.Unmarshal(r.Data, &settings) == nil && settings.URL != ""
+		case c.root + restorelog.Path:
+			r.Version++
+			r.Data, r.Mzxid, r.Mtime = restorelog.Append(r.Data, rand.Text()), e.zxid, time.Now().UnixMilli()
+			e.changed[r.Path] = r
 		}
 	}
-	var settings blobstore.Settings
-	if json.Unmarshal(parent.Data, &settings) != nil || settings.ID == "" {
-		return false
-	}
-	now := time.Now().UnixMilli()
-	if mark.Path == "" {
-		mark = tree.Record{Path: c.root + blobstore.RestoredPath, ACL: parent.ACL, Czxid: e.zxid, Pzxid: e.zxid, Ctime: now}
-		parent.Creates, parent.Pzxid = parent.Creates+1, e.zxid
-	}
-	mark.Data, mark.Mzxid, mark.Mtime = []byte(rand.Text()), e.zxid, now
-	e.changed[mark.Path], e.changed[parent.Path] = mark, parent
-	return settings.URL != ""
+	return hasStore
 }
 
 // Tree returns the edited tree. It returns the original tree if nothing was changed.

@@ -144,7 +144,7 @@ func (e logEntry) record() (task.Attempt, error) {
 func (s *Store) elementLogs(of Attempt) (logs []*os.File, closeAll func()) {
 	dirs := []string{s.cfg.Dir}
 	if s.cfg.Shared != "" {
-		dirs = append(s.otherDirs(), s.cfg.Dir)
+		dirs = append(s.readableDirs(), s.cfg.Dir)
 	}
 	for _, dir := range dirs {
 		entries, _ := os.ReadDir(dir) // sorted by name, which is also by age

@@ -16,7 +16,11 @@ import (
 func (s *Store) RemoveTasks(tree string, isRemoved func(task.Seq) bool) (err error) {
 	dirs := []string{s.cfg.Dir}
 	if s.cfg.Shared != "" {
-		dirs = append(dirs, s.otherDirs()...)
+		for dir, label := range s.otherDirs() {
+			if label == s.restoreLog().Label() { // another copy of the cluster may still have the tasks
+				dirs = append(dirs, dir)
+			}
+		}
 	}
 	for _, dir := range dirs {
 		entries, failed := os.ReadDir(dir)

@@ -5,13 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/mwqueue/mw/internal/restorelog"
 )
 
 // storeFile is the name of the file that holds a directory's ID.
@@ -59,7 +63,7 @@ func (s *Store) find(open func(*os.Root) error) error {
 	if !errors.Is(err, fs.ErrNotExist) || s.cfg.Shared == "" {
 		return err
 	}
-	for _, dir := range s.otherDirs() {
+	for _, dir := range slices.Backward(s.readableDirs()) {
 		root, rootErr := os.OpenRoot(dir)
 		if rootErr != nil {
 			continue
@@ -73,17 +77,69 @@ func (s *Store) find(open func(*os.Root) error) error {
 	return err
 }
 
-// otherDirs returns the directories of the other workers that use the shared directory.
-func (s *Store) otherDirs() (dirs []string) {
+// labelSuffix names the file beside a worker's subdirectory that holds its [restorelog.Log.Label].
+// Only the workers of a restored cluster have such a file.
+const labelSuffix = ".restore"
+
+// SetRestores sets the IDs of the restores that the worker's cluster has gone through, oldest first.
+// They separate the output of a restored cluster from its original's output in a shared directory.
+func (s *Store) SetRestores(ids []string) error {
+	if s.cfg.Shared == "" {
+		return nil
+	}
+	restores, file := restorelog.Log(ids), s.cfg.Dir+labelSuffix
+	s.restores.Store(&restores)
+	switch {
+	case readLabel(s.cfg.Dir) == restores.Label():
+		return nil
+	case len(restores) == 0:
+		return os.Remove(file)
+	}
+	return os.WriteFile(file, []byte(restores.Label()), 0o644)
+}
+
+// readLabel returns the label of a worker's subdirectory, or "" if the label is unreadable.
+func readLabel(dir string) string {
+	label, err := os.ReadFile(dir + labelSuffix)
+	if errors.Is(err, fs.ErrNotExist) {
+		return restorelog.Original
+	}
+	return string(label)
+}
+
+func (s *Store) restoreLog() restorelog.Log {
+	if restores := s.restores.Load(); restores != nil {
+		return *restores
+	}
+	return nil
+}
+
+// otherDirs returns the directories of the other workers that use the shared directory, with their labels.
+func (s *Store) otherDirs() map[string]string {
 	entries, err := os.ReadDir(s.cfg.Shared)
 	if err != nil {
 		s.cfg.Log.Warn().Str("path", s.cfg.Shared).Err(err).Msg("cannot list the shared output directory")
 	}
-	for _, e := range entries {
-		if dir := filepath.Join(s.cfg.Shared, e.Name()); e.IsDir() && strings.HasPrefix(e.Name(), sharePrefix) && dir != s.cfg.Dir {
-			dirs = append(dirs, dir)
+	labels := map[string]string{}
+	for _, e := range entries { // sorted, so a directory precedes its label
+		dir, isLabel := strings.CutSuffix(filepath.Join(s.cfg.Shared, e.Name()), labelSuffix)
+		switch {
+		case isLabel && labels[dir] != "":
+			labels[dir] = readLabel(dir)
+		case e.IsDir() && strings.HasPrefix(e.Name(), sharePrefix) && dir != s.cfg.Dir:
+			labels[dir] = restorelog.Original
 		}
 	}
+	return labels
+}
+
+// readableDirs returns the other workers' directories, except those of other restored copies of the
+// cluster. Directories from before a restore come first.
+func (s *Store) readableDirs() []string {
+	labels, restores := s.otherDirs(), s.restoreLog()
+	rank := func(dir string) int { return restores.Rank(labels[dir]) }
+	dirs := slices.DeleteFunc(slices.Sorted(maps.Keys(labels)), func(dir string) bool { return rank(dir) == 0 })
+	slices.SortStableFunc(dirs, func(a, b string) int { return rank(a) - rank(b) })
 	return dirs
 }
 
@@ -105,9 +161,10 @@ func (s *Store) sweep(now time.Time) {
 	}
 	s.swept = now
 	_ = os.Chtimes(s.cfg.Dir, now, now)
-	for _, dir := range s.otherDirs() {
+	for dir := range s.otherDirs() {
 		if info, err := os.Stat(dir); err == nil && now.Sub(info.ModTime()) > max(s.cfg.Age, goneAfter) {
 			_ = RemoveTree(dir) // if the worker comes back, it recreates the directory
+			_ = os.Remove(dir + labelSuffix)
 		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/mwqueue/mw/task"
 )
 
 func TestDirectoryHasOneID(t *testing.T) {
@@ -79,4 +81,48 @@ func TestMachinesShareADirectory(t *testing.T) {
 	if err := stores[0].Reopen(); err == nil {
 		t.Error("opened although the shared directory is not mounted")
 	}
+}
+
+func TestRestoredCopySharesADirectoryWithItsOriginal(t *testing.T) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	shared, a := t.TempDir(), Attempt{"t", "task-0000000001", 1}
+	_, err := Identify(shared)
+	check(err)
+	open := func(name string, restores ...string) *Store {
+		s, err := Open(Config{Dir: ShareOf(shared, name, "0a"), Shared: shared, Limit: 1 << 20, Total: 1 << 20, Age: time.Hour})
+		check(err)
+		t.Cleanup(s.Close)
+		s.SetTree("t")
+		check(s.SetRestores(restores))
+		return s
+	}
+	wantOutput := func(s *Store, want string) {
+		t.Helper()
+		var got []byte
+		if f, err := s.open(a.Task, 1, "stdout"); err == nil {
+			defer f.Close()
+			got, _ = io.ReadAll(f)
+		}
+		if string(got) != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	all := func(task.Seq) bool { return true }
+	live, drill, writer := open("a"), open("b", "r1"), open("w")
+	check(open("c", "r1").Write(a, "stdout", []byte("drill")))
+	wantOutput(live, "")
+	check(writer.Write(a, "stdout", []byte("live")))
+	wantOutput(drill, "drill")
+	check(drill.RemoveTasks("t", all))
+	wantOutput(live, "live")
+	wantOutput(drill, "live")
+
+	check(writer.SetRestores([]string{"r1"})) // the worker has joined the restored cluster
+	check(drill.RemoveTasks("t", all))
+	wantOutput(writer, "")
 }

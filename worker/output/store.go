@@ -55,6 +55,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/mwqueue/mw/internal/diskspace"
+	"github.com/mwqueue/mw/internal/restorelog"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -112,7 +113,8 @@ type Store struct {
 	cfg Config
 	dir atomic.Pointer[openDir]
 
-	tree atomic.Pointer[string] // ID of the znode tree whose output is served; nil before SetTree
+	tree     atomic.Pointer[string]         // ID of the znode tree whose output is served; nil before SetTree
+	restores atomic.Pointer[restorelog.Log] // nil before SetRestores
 
 	reserved atomic.Int64  // see Store.Reserve
 	grown    atomic.Int64  // bytes added since the last prune

@@ -147,7 +147,7 @@ func changeStore(c *cli.Context, client ops.Queue, change blobstore.Change) erro
 		console.Notef("the cluster uses a different store, %s/%s", info.URL, info.ID)
 	}
 	if before.URL != "" && (before.URL != info.URL || before.ID != info.ID) {
-		console.Notef("the existing blobs were not moved or deleted; they are in %s/%s", before.URL, before.ID)
+		console.Notef("the existing blobs were not moved or deleted; the previous store is %s/%s", before.URL, before.ID)
 	}
 	return printStore(c, client, info)
 }

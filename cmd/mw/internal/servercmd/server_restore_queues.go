@@ -46,7 +46,7 @@ func editQueues(t *tree.Tree, zxid int64, skip int, pause bool) (*tree.Tree, str
 			e.Skip(c, uint32(skip))
 			report.WriteString(describeCounter(c))
 		}
-		if e.SuspendCollection(c) {
+		if e.MarkRestored(c) {
 			fmt.Fprintf(&report, "%s: no blobs are deleted until you run \"mw store adopt\"; do not run it in a drill\n", c.Tasks)
 		}
 		if !pause {
