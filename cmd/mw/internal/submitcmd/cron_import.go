@@ -3,6 +3,7 @@ package submitcmd
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -34,8 +35,9 @@ func cronImportCommand() *cli.Command {
 any line is invalid, nothing is imported. A schedule is named PREFIX-PROGRAM. The
 flags apply to all entries.
 
-Repeating an import adds, changes and removes the schedules of that PREFIX, so
-that they match the file. Each difference is printed.
+Importing a file again adds, changes and removes its schedules, and prints each
+difference. Schedules from another file, host or user are never removed. An
+import from stdin removes schedules only with --prefix.
 
 As in cron, a variable applies to the entries after it, SHELL selects the shell,
 CRON_TZ sets the time zone, and an unescaped % starts the command's input.
@@ -73,10 +75,10 @@ func importCrontab(c *cli.Context) error {
 	}
 	m := crontabImport{
 		prefix:    cmp.Or(c.String("prefix"), crontab.NameWord(filepath.Base(file)), "cron"),
-		hasPrefix: c.String("prefix") != "", source: crontabSource(file),
+		hasPrefix: c.String("prefix") != "", source: crontabSource(file), isStream: isStream(file),
 	}
-	if len(entries) == 0 && file == fromStdin && !m.hasPrefix { // "crontab -l" may have failed.
-		return cmdline.Usagef(c, "stdin has no entries; to remove the schedules of an earlier import, pass --prefix %s", m.prefix)
+	if len(entries) == 0 && m.isStream { // "crontab -l" may have failed.
+		return cmdline.Usagef(c, `the input has no entries; to remove schedules, use "mw cron rm"`)
 	}
 	for _, e := range entries {
 		s, err := m.scheduleOf(c, e)
@@ -98,7 +100,10 @@ func importCrontab(c *cli.Context) error {
 		console.Notef("warning: the entries are not compared with the existing schedules: %s", cmdline.ErrorText(err))
 	}
 	m.owner = caller.From(c.Context).Name
-	steps, err := m.plan(existing)
+	steps, kept, err := m.plan(existing)
+	for _, s := range kept {
+		console.Notef(`warning: kept %s, which may belong to another crontab; if it is obsolete, run "mw cron rm %[1]s"`, s.Name)
+	}
 	switch {
 	case err != nil:
 		return cmdline.Usagef(c, "%v", err)
@@ -110,14 +115,26 @@ func importCrontab(c *cli.Context) error {
 	return applyImport(c, client, steps)
 }
 
+// isStream reports whether a file is stdin or a pipe, such as /dev/fd/63. Its name does not identify a crontab.
+func isStream(file string) bool {
+	info, err := os.Stat(file)
+	return file == fromStdin || file == "/dev/stdin" || filepath.Dir(file) == "/dev/fd" || err != nil || !info.Mode().IsRegular()
+}
+
 // crontabSource returns the value of [sourceLabel] for a file.
 func crontabSource(file string) string {
-	if path, err := filepath.Abs(file); err == nil && file != fromStdin {
+	host, _ := os.Hostname() // Without a name, the path alone identifies the file.
+	if isStream(file) {
+		return fmt.Sprintf("%s:stdin-%d", host, os.Getuid()) // Several accounts may share a token.
+	}
+	if path, err := filepath.Abs(file); err == nil {
 		file = path
 	}
-	host, _ := os.Hostname() // Without a name, the path alone identifies the file.
-	const maxPath = 200
-	return host + ":" + strings.Trim(fmt.Sprintf("%q", file[max(0, len(file)-maxPath):]), `"`)
+	const maxPath = 160
+	if file = strings.Trim(fmt.Sprintf("%+q", file), `"`); len(file) > maxPath {
+		file = fmt.Sprintf("%.8x...%s", sha256.Sum256([]byte(file)), file[len(file)-maxPath:])
+	}
+	return host + ":" + file
 }
 
 // printImport implements --dry-run.
@@ -167,6 +184,9 @@ func applyImport(c *cli.Context, client ops.Queue, steps []importStep) error {
 
 // apply stores or deletes the step's schedule. An unchanged schedule is stored too, which updates its labels.
 func (s importStep) apply(c *cli.Context, client ops.Queue) (stored ops.Schedule, err error) {
+	if s.isForeign {
+		return *s.before, nil
+	}
 	if s.after == nil {
 		if err = client.DeleteSchedule(c.Context, s.name); errors.Is(err, submit.ErrNoSchedule) {
 			err = nil

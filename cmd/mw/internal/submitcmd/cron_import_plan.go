@@ -2,7 +2,6 @@ package submitcmd
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -24,7 +23,8 @@ const (
 type crontabImport struct {
 	prefix    string
 	hasPrefix bool   // the user chose the prefix
-	source    string // HOST:PATH, or HOST:- for stdin
+	source    string // see [crontabSource]
+	isStream  bool   // different crontabs may have this source
 	owner     string
 	schedules []task.Schedule
 }
@@ -34,40 +34,73 @@ type importStep struct {
 	name   string
 	before *ops.Schedule  // nil if the schedule is added
 	after  *task.Schedule // nil if the schedule is removed
+
+	isForeign bool // the job already has a schedule from elsewhere, which stays untouched
 }
 
-// plan returns a step for each entry, followed by the removals. It does no I/O.
-func (m crontabImport) plan(existing []ops.Schedule) (steps []importStep, err error) {
-	var entries, jobs []crontab.Job
-	for _, s := range m.schedules {
-		entries = append(entries, jobOf(s.Cron, specOf(s)))
+// An origin describes how an existing schedule relates to an import.
+type origin int
+
+const (
+	unrelated      origin = iota
+	sameCrontab           // the import may change or remove the schedule
+	unknownCrontab        // the import may change the schedule
+	otherCrontab          // the import may change the schedule only if the user chose the prefix
+)
+
+// plan returns a step for each entry, followed by the removals. It also returns the schedules of the prefix
+// that have no entry, but must not be removed. It does no I/O.
+func (m crontabImport) plan(existing []ops.Schedule) (steps []importStep, kept []*ops.Schedule, err error) {
+	var entries []crontab.Job
+	for i, s := range m.schedules {
+		entries, steps = append(entries, jobOf(s.Cron, specOf(s))), append(steps, importStep{after: &m.schedules[i]})
 	}
-	var earlier []*ops.Schedule
-	taken := make(map[string]bool)
+	taken, byOrigin := make(map[string]bool), make(map[origin][]*ops.Schedule)
 	for i, s := range existing {
-		taken[s.Name] = true
-		if m.manages(s, entries) {
-			earlier, jobs = append(earlier, &existing[i]), append(jobs, jobOf(s.Cron, s.Spec))
+		o := m.originOf(s, entries)
+		taken[s.Name], byOrigin[o] = true, append(byOrigin[o], &existing[i])
+	}
+	obsolete := matchSteps(steps, entries, byOrigin[sameCrontab])
+	kept = matchSteps(steps, entries, slices.Concat(byOrigin[unknownCrontab], byOrigin[otherCrontab]))
+	for i := range steps {
+		s := &steps[i]
+		if s.before == nil {
+			s.name = crontab.NewName(m.prefix, entries[i].Command, taken)
+		}
+		if err := task.CheckSchedule(s.name); err != nil {
+			return nil, nil, err
+		}
+		s.isForeign = !m.hasPrefix && slices.Contains(byOrigin[otherCrontab], s.before)
+		if s.isForeign && s.action() != "keep" {
+			return nil, nil, fmt.Errorf("the schedule %s comes from another file, host or user: "+
+				"pass --prefix %s to replace it, or another prefix to keep both", s.name, m.prefix)
 		}
 	}
-	for i, match := range crontab.Match(entries, jobs) {
-		step := importStep{after: &m.schedules[i]}
+	for _, s := range obsolete {
+		steps = append(steps, importStep{name: s.Name, before: s})
+	}
+	return steps, kept, nil
+}
+
+// matchSteps assigns schedules to the steps that have none, and returns the remaining schedules.
+func matchSteps(steps []importStep, entries []crontab.Job, schedules []*ops.Schedule) []*ops.Schedule {
+	var open []*importStep
+	var wanted, jobs []crontab.Job
+	for i := range steps {
+		if steps[i].before == nil {
+			open, wanted = append(open, &steps[i]), append(wanted, entries[i])
+		}
+	}
+	for _, s := range schedules {
+		jobs = append(jobs, jobOf(s.Cron, s.Spec))
+	}
+	left := slices.Clone(schedules)
+	for i, match := range crontab.Match(wanted, jobs) {
 		if match >= 0 {
-			step.name, step.before, earlier[match] = earlier[match].Name, earlier[match], nil
-		} else {
-			step.name = crontab.NewName(m.prefix, entries[i].Command, taken)
-		}
-		if err := task.CheckSchedule(step.name); err != nil {
-			return nil, err
-		}
-		steps = append(steps, step)
-	}
-	for _, s := range earlier {
-		if s != nil {
-			steps = append(steps, importStep{name: s.Name, before: s})
+			open[i].name, open[i].before, left[match] = schedules[match].Name, schedules[match], nil
 		}
 	}
-	return steps, m.checkSource(steps)
+	return slices.DeleteFunc(left, func(s *ops.Schedule) bool { return s == nil })
 }
 
 // specOf returns the spec of a valid schedule.
@@ -81,36 +114,33 @@ func jobOf(times string, spec task.Spec) crontab.Job {
 	return crontab.Job{Times: times, Command: spec.Shell, Context: string(context)}
 }
 
-// manages reports whether the import may change or remove an existing schedule.
-func (m crontabImport) manages(s ops.Schedule, entries []crontab.Job) bool {
-	isOwn := s.Owner == m.owner || s.Owner == ""
-	if prefix, ok := s.Spec.Labels[prefixLabel]; ok {
-		isSameFile := s.Spec.Labels[sourceLabel] == m.source && !strings.HasSuffix(m.source, ":"+fromStdin)
-		return prefix == m.prefix && (isOwn || isSameFile)
+func (m crontabImport) originOf(s ops.Schedule, entries []crontab.Job) origin {
+	prefix, isLabelled := s.Spec.Labels[prefixLabel]
+	isOwn, isSameSource := s.Owner == m.owner, s.Spec.Labels[sourceLabel] == m.source
+	switch {
+	case !isLabelled:
+		return m.originOfUnlabelled(s, entries)
+	case prefix != m.prefix, !isOwn && (!isSameSource || m.isStream):
+		return unrelated
+	case !isOwn, !isSameSource:
+		return otherCrontab
+	case m.isStream && !m.hasPrefix:
+		return unknownCrontab
 	}
-	if s.Spec.Shell == "" || !crontab.HasName(m.prefix, s.Spec.Shell, s.Name) {
-		return false
-	}
-	if !isOwn {
-		return slices.Contains(entries, jobOf(s.Cron, s.Spec))
-	}
-	// Release 1.1.0 set no labels, but it always set the shell, unlike "mw cron add".
-	return s.Spec.Interpreter != "" || slices.ContainsFunc(entries, func(e crontab.Job) bool { return e.Command == s.Spec.Shell })
+	return sameCrontab
 }
 
-// checkSource rejects steps that would destroy the jobs of another crontab with the same default prefix.
-func (m crontabImport) checkSource(steps []importStep) error {
-	sharesJob := slices.ContainsFunc(steps, func(s importStep) bool { return s.before != nil && s.after != nil })
-	for _, s := range steps {
-		if m.hasPrefix || s.before == nil || s.action() == "keep" {
-			continue
-		}
-		if source := s.before.Spec.Labels[sourceLabel]; source != m.source && (source != "" || !sharesJob) {
-			return fmt.Errorf("the schedule %s was imported from %s: pass --prefix %s to replace that import, or another prefix to keep both",
-				s.name, cmp.Or(source, "a crontab with other jobs"), m.prefix)
-		}
+// originOfUnlabelled classifies a schedule that release 1.1.0 imported, or that was added by hand.
+func (m crontabImport) originOfUnlabelled(s ops.Schedule, entries []crontab.Job) origin {
+	switch isOwn := s.Owner == m.owner || s.Owner == ""; {
+	case s.Spec.Shell == "" || !crontab.HasName(m.prefix, s.Spec.Shell, s.Name):
+	case isOwn && s.Spec.Interpreter != "": // An import always sets the shell, unlike "mw cron add".
+		return unknownCrontab
+	case isOwn && slices.ContainsFunc(entries, func(e crontab.Job) bool { return e.Command == s.Spec.Shell }),
+		slices.Contains(entries, jobOf(s.Cron, s.Spec)):
+		return otherCrontab
 	}
-	return nil
+	return unrelated
 }
 
 // action returns "add", "remove", "change" or "keep".

@@ -36,24 +36,38 @@ func TestImportPlan(t *testing.T) {
 		{"flags and times edited", own, []string{"3 " + bill + " -v >log"}, "change jobs-cd-2, remove jobs-cd"},
 		{"other job at the same time", own, []string{"1 cd /srv && ./new.sh", "2 " + bill}, "add jobs-cd-3, keep jobs-cd-2, remove jobs-cd"},
 		{"no lines", own, nil, "remove jobs-cd, remove jobs-cd-2"},
-		{"unlabelled", both("", "ann"), []string{"2 " + bill}, "keep jobs-cd-2, remove jobs-cd"},
-		{"unlabelled duplicate", append(both("", "")[1:], stored("jobs-cd-3", "2", bill, "", "")), []string{"2 " + bill}, "keep jobs-cd-2, remove jobs-cd-3"},
-		{"unlabelled and unrelated", both("", "ann"), []string{"1 date"}, "refused"},
+		{"unlabelled", both("", "ann"), []string{"3 " + bill}, "change jobs-cd-2, warn jobs-cd"},
+		{"unlabelled and unrelated", both("", "ann"), []string{"1 date"}, "add jobs-date, warn jobs-cd, warn jobs-cd-2"},
+		{"same job added by hand", []ops.Schedule{manual}, []string{"2 " + clean}, "refused"},
 		{"added by hand", []ops.Schedule{manual}, []string{"2 " + bill}, "add jobs-cd-2"},
 		{"longer prefix", []ops.Schedule{stored("jobs-db-cd", "2", bill, "", "ann")}, []string{"2 " + bill}, "add jobs-cd"},
-		{"other file", both("h:/other/jobs", "ann"), []string{"2 " + bill}, "refused"},
+		{"other file", both("h:/other/jobs", "ann"), []string{"2 " + bill}, "share jobs-cd-2, warn jobs-cd"},
+		{"other host", both("g:/jobs", "ann"), []string{"3 " + bill}, "refused"},
+		{"other host, --prefix", both("g:/jobs", "ann"), []string{"3 " + bill}, "change jobs-cd-2, warn jobs-cd"},
+		{"other host, no lines, --prefix", both("g:/jobs", "ann"), nil, "warn jobs-cd, warn jobs-cd-2"},
+		{"stdin", own, []string{"3 " + bill}, "change jobs-cd-2, warn jobs-cd"},
+		{"stdin, --prefix", own, []string{"3 " + bill}, "change jobs-cd-2, remove jobs-cd"},
+		{"stdin, other owner, --prefix", both("h:/jobs", "bob"), []string{"2 " + bill}, "add jobs-cd-3"},
 		{"other owner and file", both("h:/other/jobs", "bob"), []string{"2 " + bill}, "add jobs-cd-3"},
-		{"other owner of the file", both("h:/jobs", "bob"), []string{"2 " + bill}, "keep jobs-cd-2, remove jobs-cd"},
+		{"other owner of the file", both("h:/jobs", "bob"), []string{"2 " + bill}, "share jobs-cd-2, warn jobs-cd"},
 	} {
 		m := crontabImport{prefix: "jobs", source: "h:/jobs", owner: "ann"}
+		m.isStream, m.hasPrefix = strings.HasPrefix(tt.name, "stdin"), strings.HasSuffix(tt.name, "--prefix")
 		for _, line := range tt.lines {
 			times, command, _ := strings.Cut(line, " ")
 			m.schedules = append(m.schedules, task.Schedule{Cron: times, Spec: task.Inline(task.Spec{Shell: command, Interpreter: "sh"}.Encode())})
 		}
-		steps, err := m.plan(tt.existing)
+		steps, kept, err := m.plan(tt.existing)
 		var actions []string
 		for _, s := range steps {
-			actions = append(actions, s.action()+" "+s.name)
+			action := s.action()
+			if s.isForeign {
+				action = "share"
+			}
+			actions = append(actions, action+" "+s.name)
+		}
+		for _, s := range kept {
+			actions = append(actions, "warn "+s.Name)
 		}
 		if err != nil {
 			actions = []string{"refused"}

@@ -74,11 +74,7 @@ func submitScript(c *cli.Context) error {
 	if line = line[:len(line)-len(args)]; cmdline.AfterDoubleDash(cmdline.Argv(c), args) {
 		line = line[:len(line)-1]
 	} else {
-		words := append([]string{filepath.Base(file)}, args...)
-		if err := checkProgramFlags(words); err != nil {
-			return err
-		}
-		cmdline.WarnMisplacedFlag(c, words)
+		cmdline.WarnMisplacedFlag(c, append([]string{filepath.Base(file)}, args...))
 	}
 	line = slices.Clone(line)
 	for _, f := range s.flags {
