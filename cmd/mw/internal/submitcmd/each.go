@@ -198,12 +198,17 @@ func parseEach(c *cli.Context, argv []string) (spec task.Spec, inputs []values.I
 	switch {
 	case err != nil:
 		return spec, nil, err
-	case c.Bool("pty"), isFanOut(c), isTyped(c, "param"), isTyped(c, "id-only"):
-		return spec, nil, cmdline.Usagef(c, `--pty, --each, --each-from, --param and --id-only apply only to "mw submit"`)
+	case isFanOut(c):
+		return spec, nil, cmdline.Usagef(c, `--each and --each-from apply only to "mw submit"`)
 	case c.IsSet("handler") && len(words) > 0:
 		return spec, nil, cmdline.Usagef(c, "unexpected argument %q: a handler receives only the value", words[0])
 	case len(words) == 0 && !c.IsSet("handler"):
 		return spec, nil, &cmdline.Failure{Err: errors.New("each needs a command"), Code: cmdline.ExitUsage, Hint: "to run each line of a file as a command: mw submit --here - < FILE, or mw each --gnu < FILE"}
+	}
+	for _, flag := range []string{"pty", "param", "id-only"} {
+		if isTyped(c, flag) {
+			console.Notef(`warning: --%s applies only to "mw submit"`, flag)
+		}
 	}
 	if c.Bool("no-header") && c.String("rows") == "" && os.Getenv("MW_EACH_NO_HEADER") == "" {
 		return spec, nil, cmdline.Usagef(c, "--no-header requires --rows")

@@ -35,8 +35,16 @@ func checkProgramFlags(words []string) error {
 	return nil
 }
 
-// checkEachFlags checks the command and the values of "mw each".
+// checkEachFlags rejects mw's flags after a quoted command line of "mw each". After a program, such as rsync,
+// the same words may be that program's own flags.
 func checkEachFlags(c *cli.Context, words []string, inputs []values.Input, afterDoubleDash bool) error {
+	if afterDoubleDash {
+		return nil
+	}
+	isLine := len(words) > 0 && isCommandLine(words[0]) && !c.Bool("quote") && !c.IsSet("script")
+	if i := slices.IndexFunc(words, func(word string) bool { return isListedFlag(c, word) }); isLine && i > 0 {
+		return lateFlagError(words[i], "the command line", "to pass this flag to the command, move it inside the quotes")
+	}
 	isFlag := func(value string) bool { // Other short flags, such as -n, are plausible values.
 		return (strings.HasPrefix(value, "--") || strings.HasPrefix(value, "-j")) && isListedFlag(c, value)
 	}
@@ -45,22 +53,14 @@ func checkEachFlags(c *cli.Context, words []string, inputs []values.Input, after
 		if len(in.Values) == 0 || in.Values[0] == "" || in.Values[0][0] == '-' {
 			continue
 		}
+		if flag := cmdline.MisplacedFlag(c, in.Values); isLine && flag != "" && isFlag(flag) {
+			return lateFlagError(flag, "the values", "to use it as a value, list it first, or pass the values on stdin")
+		}
 		if i := slices.IndexFunc(in.Values, isFlag); i > 0 {
-			return lateFlagError(in.Values[i], "the values", "to use it as a value, list it first, or pass the values on stdin")
+			console.Notef("warning: %s is used as a value; mw's flags go before the command", console.Abbreviate(in.Values[i], 60))
 		}
 	}
-	if len(words) < 2 || afterDoubleDash || c.Bool("quote") {
-		return nil
-	}
-	if isCommandLine(words[0]) {
-		if i := slices.IndexFunc(words, func(word string) bool { return isListedFlag(c, word) }); i > 0 {
-			return lateFlagError(words[i], "the command line", "to pass this flag to the command, move it inside the quotes")
-		}
-	}
-	if c.Bool("gnu") {
-		return nil
-	}
-	return checkProgramFlags(words)
+	return nil
 }
 
 // isListedFlag reports whether a word is a flag that the command's help lists. With --gnu, only the long
