@@ -79,13 +79,13 @@ func FitShell(line string, columns []string) (string, error) {
 // checkAppending returns an error unless a value at the end of the line is an operand of its last command.
 func checkAppending(line string) error {
 	t, err := shellsyntax.ParseTemplate([]string{line + " ", ""})
-	if err != nil {
-		if _, err := shellsyntax.ParseTemplate([]string{line}); err != nil {
-			return err
-		}
+	alone, aloneErr := shellsyntax.ParseTemplate([]string{line})
+	if err != nil && aloneErr != nil {
+		return aloneErr
 	}
+	breaksSyntax := err != nil || t.Unparsed && !alone.Unparsed
 	endsInOperator := strings.IndexByte(`;&|(\`, line[len(line)-1]) >= 0
-	if err != nil || endsInOperator || t.Places[0].InComment || t.Places[0].Arithmetic != "" {
+	if breaksSyntax || endsInOperator || t.Places[0].InComment || t.Places[0].Arithmetic != "" {
 		return fmt.Errorf("the value cannot be appended to %.60q: write {} where it belongs", line)
 	}
 	return nil

@@ -123,6 +123,10 @@ func compareWithBash(t *testing.T, first, end uint64) {
 	for seed := first; seed < end; seed++ {
 		g := scriptGenerator{rand.New(rand.NewPCG(seed, 0))}
 		script, value := g.command(g.IntN(3)), g.value()
+		isUnparsed := seed%4 == 3
+		if isUnparsed {
+			script = script.in("declare -A m=([a b]=1)\n@")
+		}
 		env := map[string]string{"V": value, "W": value + "-" + value}
 		want, err := runShell("bash", script.reference, env)
 		if err != nil {
@@ -135,13 +139,13 @@ func compareWithBash(t *testing.T, first, end uint64) {
 			spec, err = array.Fill(spec, 0, encoded)
 		}
 		if err != nil {
-			if !strings.Contains(err.Error(), "as a pattern") { // the only refusal that these scripts can cause
+			if !strings.Contains(err.Error(), "as a pattern") && (!isUnparsed || !strings.Contains(err.Error(), "not parse")) {
 				t.Errorf("seed %d: %v\n%s", seed, err, script.typed)
 			}
 			continue
 		}
 		shell := "sh"
-		if shellsyntax.BashFeature(spec.Shell, shellsyntax.Host{}) != "" {
+		if isUnparsed || shellsyntax.BashFeature(spec.Shell, shellsyntax.Host{}) != "" {
 			shell = "bash"
 		}
 		if got, err := runShell(shell, spec.Shell, spec.Env); got != want || err != nil {

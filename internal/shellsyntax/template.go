@@ -16,7 +16,8 @@ import (
 // A Template is a command line with placeholders. It replaces each placeholder with references to
 // variables, quoted so that the shell uses their values as text.
 type Template struct {
-	Places []Place // one for each placeholder
+	Places   []Place // one for each placeholder
+	Unparsed bool    // the parser rejects the line; see [Template.locateByQuotes]
 
 	line      string // the command line, with a marker for each placeholder
 	prefix    string // starts the variable name in each marker, and occurs nowhere else in the line
@@ -33,6 +34,7 @@ type Place struct {
 	Arithmetic string
 
 	reexpanded    string // names the construct in which bash expands the value a second time, if any
+	isUnparsed    bool   // the construct is unknown
 	isGlob        bool   // dash uses the value as a pattern, despite the quotes
 	before, after string // the quotes around a reference
 	isList        bool   // several values become several words
@@ -46,7 +48,7 @@ type edit struct {
 }
 
 // ParseTemplate parses a command line that has a placeholder between each two of the given pieces. It
-// returns an error if the line is invalid, or if a placeholder is where no variable can be.
+// returns an error if the quoting of a placeholder is unclear, or if a placeholder is where no variable can be.
 func ParseTemplate(pieces []string) (*Template, error) {
 	t := &Template{prefix: "MW_PLACE_"}
 	for whole := strings.Join(pieces, ""); strings.Contains(whole, t.prefix); {
@@ -63,7 +65,11 @@ func ParseTemplate(pieces []string) (*Template, error) {
 		line.WriteString(piece)
 	}
 	t.line = line.String()
-	return t, t.locate(t.line)
+	err := t.locate(t.line)
+	if t.Unparsed && t.locateByQuotes() {
+		return t, nil
+	}
+	return t, err
 }
 
 // standIns replaces what the parser would misread with ordinary text of the same length. Shells treat a
@@ -110,7 +116,10 @@ func (t *Template) Expand(names [][]string) string {
 	return b.String() + t.line[done:]
 }
 
-var integer = lazyregexp.New(`^[-+]?[0-9]+$`)
+var (
+	integer      = lazyregexp.New(`^[-+]?[0-9]+$`)
+	substitution = lazyregexp.New("`|[$<>][({]")
+)
 
 // Check returns an error if the shell would interpret the value in this place, despite the quotes.
 func (p Place) Check(value string) error {
@@ -119,6 +128,9 @@ func (p Place) Check(value string) error {
 		return fmt.Errorf("%.60q is not an integer, but its placeholder is inside %s", value, p.Arithmetic)
 	case p.reexpanded != "" && strings.ContainsAny(value, "$`\\'\"*?[{(~"):
 		return fmt.Errorf("bash would interpret the special characters of %.60q %s", value, p.reexpanded)
+	case p.isUnparsed && substitution().MatchString(value):
+		return fmt.Errorf("the shell could run a part of %.60q, because mw cannot parse the command line: "+
+			"move the line into a script that takes {} as an argument", value)
 	case p.isGlob && strings.ContainsAny(value, `*?[\`):
 		return fmt.Errorf("sh would use %.60q as a pattern: assign ${name#…} or ${name%%…} to a variable before the here-document", value)
 	}
@@ -132,5 +144,5 @@ func IsIntricate(pieces []string) bool {
 		return false
 	}
 	t, err := ParseTemplate(pieces)
-	return err != nil || t.intricate
+	return err != nil || t.Unparsed || t.intricate
 }

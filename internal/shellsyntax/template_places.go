@@ -41,6 +41,7 @@ func isBackquoted(node syntax.Node) bool {
 func (t *Template) locate(code string) error {
 	file, err := parseAnyShell(code)
 	if err != nil {
+		t.Unparsed = code == t.line
 		return fmt.Errorf("cannot insert values into a command line that does not parse (%w): "+
 			"correct it, or move it into a script that takes {} as an argument", err)
 	}

@@ -34,7 +34,7 @@ import (
 //
 // Shell commands receive values through environment variables, so the shell does not interpret
 // them. Fill returns an error where that is not enough, as for a value in $(( … )) that is not an
-// integer, and for a command line with placeholders that does not parse.
+// integer, and for a placeholder whose quoting it cannot determine.
 //
 // A command receives the element's number in MW_INDEX. A handler without a payload receives the
 // value as its payload.

@@ -115,7 +115,7 @@ func TestFillRejectsValuesThatTheShellWouldEvaluate(t *testing.T) {
 	const code = `"a[$(echo ran)]"`
 	for _, line := range []string{
 		`[[ "{}" -gt 1 ]]`, `(( {} ))`, `let x={}`, `echo ${a[{}]}`, `a[{}]=1`, `echo ${a:{}}`, `echo $[{}]`, `declare -i x={}`, `[[ -v {} ]]`,
-		`echo >&{}`, `printf -v {} x`, `read -r {}`, `unset {}`, `[ -v {} ]`, `declare -a x={}`, "cat <<E\n$(({}))\nE", "cat <<E\n${a#{}}\nE",
+		`! ! (( {} ))`, `echo >&{}`, `printf -v {} x`, `read -r {}`, `unset {}`, `[ -v {} ]`, `declare -a x={}`, "cat <<E\n$(({}))\nE", "cat <<E\n${a#{}}\nE",
 	} {
 		if fill(line, code) == nil || fill(line, "7") != nil {
 			t.Errorf("%s: %v for code, %v for a number", line, fill(line, code), fill(line, "7"))
