@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/git-pkgs/gitignore"
@@ -28,8 +29,8 @@ func (r *ignoreRules) load(dir, name string) error {
 	if err != nil {
 		return err
 	}
-	if err := checkIgnoreFile(string(data)); err != nil {
-		return fmt.Errorf("%s: %w", file, err)
+	if slices.Contains(data, 0) { // No rule of a UTF-16 file would match.
+		return fmt.Errorf("%s contains NUL bytes; save it as UTF-8", file)
 	}
 	r.add(string(data), name)
 	return nil
@@ -42,13 +43,13 @@ func (r *ignoreRules) add(text, dir string) {
 	// The matcher differs from Git in two rules: a pattern that ends with a single backslash matches nothing,
 	// and a double backslash does not protect a trailing space.
 	var patterns []byte
-	for line := range strings.Lines(text) {
+	for line := range strings.Lines(strings.TrimPrefix(text, "\uFEFF")) {
 		line = strings.TrimRight(line, "\r\n")
 		trimmed := strings.TrimRight(line, " ")
 		if backslashes := len(trimmed) - len(strings.TrimRight(trimmed, `\`)); backslashes%2 == 0 {
-			patterns = fmt.Appendln(patterns, trimmed)
+			patterns = fmt.Appendln(patterns, plainSlashes(trimmed))
 		} else if line != trimmed {
-			patterns = fmt.Appendln(patterns, line)
+			patterns = fmt.Appendln(patterns, plainSlashes(line))
 		}
 	}
 	r.matcher.AddPatterns(patterns, dir)
@@ -59,24 +60,44 @@ func (r *ignoreRules) includeSubdirectories(dir string) { r.add("!/*/", dir) }
 
 func (r *ignoreRules) excludes(name string, isDir bool) bool { return r.matcher.MatchPath(name, isDir) }
 
-// patternToken matches an escaped character or a bracket expression.
-var patternToken = regexp.MustCompile(`\\.|\[[!^]?\]?(?:\[:[a-z]+:\]|\\.|[^\]\\])*\]`)
+var (
+	// patternToken matches an escaped character or a bracket expression. Its groups are the opening of the
+	// expression and its items.
+	patternToken = regexp.MustCompile(`\\.|(\[[!^]?)(\]?(?:\[:[a-z]+:\]|\\.|[^\]\\])*)\]`)
 
-// checkIgnoreFile rejects the rules that would silently exclude less than their author expects. The matcher
-// splits a pattern at every slash, whereas Git also accepts a slash in brackets or after a backslash.
-func checkIgnoreFile(text string) error {
-	if strings.Contains(text, "\x00") {
-		return errors.New("the file contains NUL bytes; save it as UTF-8")
-	}
-	for i, line := range strings.Split(strings.TrimPrefix(text, "\uFEFF"), "\n") {
-		if strings.HasPrefix(line, "#") {
-			continue
+	// bracketItem matches a class, a character or a range. Its groups are the first and the last character.
+	bracketItem = regexp.MustCompile(`\[:[a-z]+:\]|\\?(.)(?:-\\?(.))?`)
+)
+
+// plainSlashes rewrites a rule so that every slash is a separator, as the matcher expects. Git also accepts a
+// slash in brackets or after a backslash.
+func plainSlashes(rule string) string {
+	pattern := strings.TrimPrefix(rule, "!")
+	plain := patternToken.ReplaceAllStringFunc(pattern, func(token string) string {
+		if token[0] == '\\' {
+			return strings.Replace(token, `\/`, "/", 1)
 		}
-		for _, token := range patternToken.FindAllString(line, -1) {
-			if strings.Contains(token, "/") {
-				return fmt.Errorf("line %d: %#q is not supported: write / without a backslash or brackets, and ? instead of [^/]", i+1, token)
-			}
-		}
+		parts := patternToken.FindStringSubmatch(token)
+		return parts[1] + bracketItem.ReplaceAllStringFunc(parts[2], withoutSlash) + "]"
+	})
+	switch {
+	case plain == pattern, rule[0] == '#':
+		return rule
+	case strings.HasPrefix(pattern, `\/`), strings.HasSuffix(pattern, `\/`) && !strings.HasSuffix(plain, `\/`):
+		return "" // No path starts or ends with a slash.
 	}
-	return nil
+	return strings.TrimSuffix(rule, pattern) + "/" + strings.TrimPrefix(plain, "/") // Any slash anchors a rule.
+}
+
+// withoutSlash removes the slash from an item of a bracket expression, where it never matches.
+func withoutSlash(item string) string {
+	switch ends := bracketItem.FindStringSubmatch(item); {
+	case ends[1] == "/" && ends[2] > "/":
+		return `0-\` + ends[2]
+	case ends[1] == "/":
+		return "\x00-\x00" // No name contains this character.
+	case ends[2] == "/":
+		return `\` + ends[1] + "-."
+	}
+	return item
 }

@@ -18,6 +18,7 @@ var (
 	globParts = []string{
 		"a", "b", ".o", "1", "é", "*", "*", "*", "**", "?", "?", "[ab]", "[!a]", "[^a]", "[a-z]", "[z-a]", "[-_]", "[_-]", "[]a]", "[!]]", "[é]",
 		"[[:digit:]]", "[[:upper:][:punct:]]", "[![:alpha:]]", "[[:nope:]]", `[\]]`, "[a-b-z]", "[", "]", `\*`, `\[`, `\!`, `\#`, `\ `, `\\`, `\`, " ", "#", "{a,b}",
+		"[^/]", "[/a]", "[+-/]", "[/-9]", `a\/a`,
 	}
 
 	// Git 2.39 treats "a**/b" like "a*/**/b", although its manual states that these asterisks are regular.
@@ -37,7 +38,7 @@ func randomIgnoreFile(r *rand.Rand) string {
 			elements[i] = pick(r, elements[i], elements[i], elements[i], pick(r, fileNames...), pick(r, "*", "**"))
 		}
 		line := pick(r, "", "", "!") + pick(r, "", "", "/") + strings.Join(elements, "/") + pick(r, "", "", "", "/", " ")
-		if checkIgnoreFile(line) == nil && !starsAfterText.MatchString(line) {
+		if !starsAfterText.MatchString(line) {
 			text += line + pick(r, "\n", "\r\n")
 		}
 	}

@@ -43,7 +43,6 @@ func TestIgnoreRules(t *testing.T) {
 func FuzzIgnoreRules(f *testing.F) {
 	f.Add("a/**/b\n!*.c/", "a/x/b")
 	f.Fuzz(func(t *testing.T, text, name string) {
-		_ = checkIgnoreFile(text)
 		var rules ignoreRules
 		if rules.add(text, "sub"); rules.excludes("other/"+name, true) {
 			t.Errorf("the rules of a directory apply outside it")
@@ -52,14 +51,20 @@ func FuzzIgnoreRules(f *testing.F) {
 	})
 }
 
-func TestUnsupportedIgnoreRulesAreRejected(t *testing.T) {
-	for text, rejected := range map[string]bool{
-		"[^/]*.pem": true, `a\/b`: true, "\xff\xfea\x00": true,
-		"[Bb]in/[Dd]ebug": false, "# [a/b]": false, `\[a/b]`: false, `a\\/b`: false,
-	} {
-		if err := checkIgnoreFile(text); (err != nil) != rejected {
-			t.Errorf("%q: got %v", text, err)
+func TestIgnoreRulesWithSpecialSlashes(t *testing.T) {
+	for rule, name := range map[string]string{"[^/]*.pem": "a.pem", `a\/b`: "a/b", "[/-9]": "5", "a[+-/]": "a.", "a[/_]b": "a_b"} {
+		var rules ignoreRules
+		if rules.add(rule, "."); !rules.excludes(name, false) || rules.excludes("sub/"+name, false) {
+			t.Errorf("%s must exclude only the top-level %s", rule, name)
 		}
+	}
+}
+
+func TestUTF16IgnoreFileIsRejected(t *testing.T) {
+	dir := t.TempDir()
+	check(t, os.WriteFile(dir+"/"+ignoreFile, []byte("\xff\xfea\x00"), 0o600))
+	if new(ignoreRules).load(dir, ".") == nil {
+		t.Error("the file was accepted")
 	}
 }
 
