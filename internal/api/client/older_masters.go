@@ -4,8 +4,18 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/task"
 )
+
+// explainOlderMaster rewords a 1.1.0 master's rejection of [task.Inputs].Metadata. Submitting without the
+// field would lose the files' times, and change the digest of an idempotency key.
+func explainOlderMaster(p *api.Problem) {
+	if strings.Contains(p.Detail, `unknown field "metadata"`) {
+		p.Detail = "the master is too old for this client's --input and --inherit-files (capability file_metadata): " +
+			"upgrade the masters and workers to 1.2.0, or submit with mw 1.1.0"
+	}
+}
 
 // withoutDirIDs returns copies of the specs without [task.Spec].DirID. The retry result is true if err is
 // a master's rejection of that field, which release 1.1.0 does not know. The field only enables a warning.

@@ -40,6 +40,7 @@ type callbackError struct{ error }
 
 // classify converts a problem that is only temporary to an outage.
 func classify(p *api.Problem) error {
+	explainOlderMaster(p)
 	if p.Status == http.StatusServiceUnavailable && !p.Has("no_queue") && !p.Has("unconfirmed") {
 		return &outage{p, !errors.Is(p, api.ErrOverloaded) && !errors.Is(p, api.ErrNotReady)}
 	}
