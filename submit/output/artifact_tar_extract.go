@@ -136,6 +136,7 @@ func (s *saver) save(f File, data io.Reader) error {
 	if !filepath.IsLocal(f.Path) {
 		return fmt.Errorf("submit: the file name %q points outside the directory", f.Path)
 	}
+	f.Path = path.Clean(f.Path) // In "link/../name", the parent would not be the directory that is checked.
 	switch {
 	case f.Mode.IsDir():
 		return s.saveDir(f)
@@ -146,7 +147,8 @@ func (s *saver) save(f File, data io.Reader) error {
 	case !s.looksLocal(f):
 		return s.report(f, errLinkEscapes)
 	}
-	if s.overwrite {
+	// No link may be checked against an entry that is about to be replaced. A file stays until its link is accepted.
+	if there, err := s.root.Lstat(f.Path); s.overwrite && err == nil && !there.Mode().IsRegular() {
 		_ = s.root.Remove(f.Path)
 	}
 	if detour(f.Link) != "" {
@@ -260,6 +262,9 @@ func (s *saver) saveLink(f File) error {
 		if _, err := s.root.Stat(path.Dir(f.Path) + "/" + part + "/."); err != nil {
 			return errLinkEscapes
 		}
+	}
+	if there, err := s.root.Lstat(f.Path); s.overwrite && err == nil && there.Mode().IsRegular() {
+		_ = s.root.Remove(f.Path)
 	}
 	if err := s.root.Symlink(f.Link, f.Path); err != nil {
 		return err

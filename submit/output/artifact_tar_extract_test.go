@@ -42,6 +42,31 @@ func TestConcurrentDownloadsShareADirectory(t *testing.T) {
 	}
 }
 
+func TestUnsafeLinksChangeNothing(t *testing.T) {
+	dir := t.TempDir()
+	read := func(each func(File, io.Reader) error) (err error) {
+		for _, f := range []File{
+			{Path: "mine", Mode: 0o600},
+			{Path: "d", Mode: os.ModeDir | 0o700},
+			{Path: "d/self", Mode: os.ModeSymlink, Link: "."},
+			{Path: "d/self/../up", Mode: os.ModeSymlink, Link: ".."},
+			{Path: "mine", Mode: os.ModeSymlink, Link: "d/self/../../outside"},
+		} {
+			err = errors.Join(err, each(f, strings.NewReader("")))
+		}
+		return err
+	}
+	if err := SaveFiles(dir, true, nil, read, func(File, error) {}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(filepath.Join(dir, "mine")); err != nil {
+		t.Errorf("a skipped link has removed a file: %v", err)
+	}
+	if _, err := os.Lstat(filepath.Join(dir, "up")); err == nil {
+		t.Error("a link points outside the directory")
+	}
+}
+
 func TestTruncatedArchiveIsAnError(t *testing.T) {
 	var archive bytes.Buffer
 	w := tar.NewWriter(&archive)
