@@ -106,3 +106,18 @@ func TestPlainTaskNeedsNoCapabilities(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestMasterMustSupportAScheduledTask(t *testing.T) {
+	addr := server(t)
+	term := task.Term{Master: "m1:1", Knows: []string{task.WordSchedule}}
+	if _, err := connect(t, addr).Set(t.Context(), task.AssignPath, term.Encode(), coordinator.AnyVersion); err != nil {
+		t.Fatal(err)
+	}
+	_, _, err := open(t, addr).SetSchedule(t.Context(), "nightly", func(s *task.Schedule, _ bool) error {
+		s.Cron, s.Spec = "0 0 * * *", task.Inline(task.Spec{Shell: "true", Requires: []string{"queue"}}.Encode())
+		return nil
+	})
+	if !errors.Is(err, submit.ErrNotUnderstood) || !strings.Contains(err.Error(), `"queue"`) {
+		t.Errorf("got %v, want an error that names the capability", err)
+	}
+}

@@ -192,7 +192,13 @@ func (c *Client) SetSchedule(ctx context.Context, name string, change func(s *ta
 					return err
 				}
 			}
-			if spec, _ := task.ParseSpec([]byte(now.Spec)); !now.Paused && (now.Jitter > 0 || slices.Contains(spec.Requires, task.WordWorkflow)) {
+			spec, _ := task.ParseSpec([]byte(now.Spec))
+			if !now.Paused && now.Spec != before.Spec { // An older master would fail every run.
+				if _, err := c.checkMasterSupports(ctx, s, spec.Requires); err != nil {
+					return err
+				}
+			}
+			if !now.Paused && (now.Jitter > 0 || slices.Contains(spec.Requires, task.WordWorkflow)) {
 				if _, err := c.checkMasterSupports(ctx, s, []string{task.WordWorkflow}); err != nil {
 					return err
 				}
