@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -66,20 +65,12 @@ func (w *Worker) isAboutToLose(ctx context.Context, a *attempt) bool {
 	return a.spec.AtMostOnce && w.blobs.draining.Load()
 }
 
-// sendOrSpool uploads or spools the items. If the spool has no room for copies, it links to the output files.
+// sendOrSpool uploads or spools the items, and notes the latter in r.
 func (b *blobAccess) sendOrSpool(ctx context.Context, r *task.Attempt, set *artifactSet, items []spool.Item) error {
-	spooled, err := false, spool.ErrFull
-	if len(set.links) == 0 || b.spool.HasRoom(items) {
-		spooled, err = b.spool.Deliver(ctx, items)
-	}
-	if err != nil && len(set.links) > 0 {
-		items = slices.Clone(items)
-		for i := range items {
-			items[i].Link = set.links[blob.RefOf(items[i].Key)]
-		}
-		if spooled, err = b.spool.Deliver(ctx, items); spooled {
-			addUploadWarning(r, "the spool is full, so the worker may delete the output before its upload; %s", spoolRemedy)
-		}
+	hasRoom := b.spool.HasRoom(items)
+	spooled, err := b.spool.Deliver(ctx, items)
+	if spooled && !hasRoom && len(set.links) > 0 {
+		addUploadWarning(r, "the spool is full, so the worker may delete the output before its upload; %s", spoolRemedy)
 	}
 	r.Artifacts.Spooled = r.Artifacts.Spooled || spooled
 	if errors.Is(err, spool.ErrFull) {

@@ -25,7 +25,7 @@ const (
 	// The history keeps output and results up to these sizes, so they need no upload.
 	historyOutput, historyResult = 512, 1 << 10
 
-	// lastUploadTime is the time for an upload that starts after its attempt was stopped.
+	// lastUploadTime is the time for an upload that starts after its attempt was stopped, or whose task is cancelled.
 	lastUploadTime = 3 * time.Second
 )
 
@@ -82,10 +82,11 @@ func (u upload) size() (bytes int64) {
 }
 
 // items returns the blobs in the order of their upload: the manifest, if there is one, comes last.
-func (u upload) items(namespace string, manifest blob.Ref) (items []spool.Item) {
+func (u upload) items(namespace string, set *artifactSet) (items []spool.Item) {
+	manifest := set.manifest
 	for ref, source := range u {
 		if ref != manifest {
-			items = append(items, spool.Item{Key: blob.Key(namespace, ref), Source: source})
+			items = append(items, spool.Item{Key: blob.Key(namespace, ref), Source: source, Link: set.links[ref]})
 		}
 	}
 	if manifest != "" {
@@ -103,6 +104,9 @@ func (w *Worker) uploadContext(live context.Context, a *attempt) (ctx context.Co
 	}
 	ctx, end := context.WithCancelCause(context.WithoutCancel(live))
 	stop := context.AfterFunc(live, func() {
+		if errors.Is(context.Cause(live), ErrMoved) {
+			grace = min(grace, lastUploadTime)
+		}
 		_ = ctxtime.Sleep(ctx, w.lifetime.uploadTime(grace))
 		end(context.Cause(live))
 	})
@@ -131,7 +135,7 @@ func (w *Worker) storeArtifacts(live context.Context, a *attempt, r *task.Attemp
 	}
 	if err == nil && len(blobs) > 0 {
 		defer w.parkDuringUpload(a, blobs.size())()
-		err = w.deliver(ctx, a, r, set, blobs.items(namespace, set.manifest))
+		err = w.deliver(ctx, a, r, set, blobs.items(namespace, set))
 	}
 	if err == nil {
 		r.Artifacts.Namespace = namespace

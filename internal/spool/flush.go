@@ -59,6 +59,8 @@ func (s *Spool) flush(ctx context.Context, batch []*entry) bool {
 		if has, _ := s.cfg.Store.Has(ctx, batch[0].Key); !has { // another process may have uploaded the file
 			s.cfg.Log.Error().Str("path", batch[0].path).Err(err).Msg("a spooled blob is lost, because its file is missing or damaged")
 		}
+	case err != nil && ctx.Err() != nil:
+		return false
 	case err != nil:
 		s.postpone(batch[0], err)
 		return false

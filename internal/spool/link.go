@@ -5,9 +5,13 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/mwqueue/mw/internal/blob"
 )
+
+// maxLateCopy is the largest size that is copied rather than linked after the caller's context has ended.
+const maxLateCopy = 1 << 20
 
 // A Link locates a blob in a file outside the spool. The blob is lost if that file is deleted before the upload.
 type Link struct {
@@ -27,6 +31,14 @@ func (l Link) Source(size int64) blob.Source {
 			io.Closer
 		}{io.NewSectionReader(f, l.Offset, size), f}, nil
 	}
+}
+
+func withoutLinks(items []Item) []Item {
+	items = slices.Clone(items)
+	for i := range items {
+		items[i].Link = nil
+	}
+	return items
 }
 
 // openLink opens the target of the link that is stored in a file.

@@ -6,7 +6,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/blobstore"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
@@ -55,7 +54,7 @@ func TestOutputBeyondTheSpoolIsUploadedFromTheOutputDirectory(t *testing.T) {
 	})
 }
 
-func TestWorkerStopsWithParkedTasks(t *testing.T) {
+func TestLongWorkerStopsWithParkedTasks(t *testing.T) {
 	for name, f := range map[string]fault{"refusing": refusing, "hanging": hanging} {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { testStopWithParkedTasks(t, f) }) })
 	}
@@ -67,15 +66,16 @@ func testStopWithParkedTasks(t *testing.T, f fault) {
 	c.store.set(f)
 	plain, once := c.submit(task.Spec{Handler: "large"}), c.submit(task.Spec{Handler: "list", AtMostOnce: true})
 	fanOut := c.submit(task.Spec{Handler: "print", After: []task.After{{Task: once.ID(), Each: task.EachItem}}})
+	cancelled := c.submit(task.Spec{Handler: "large"})
 	c.finish(once, "", 30*time.Second)
+	must(cancelled.RequestCancel(t.Context()))
+	c.finish(cancelled, task.StatusCancelled, 4*time.Second)
 	c.stopWorker()
 	if last := c.finish(once, task.StatusDone, time.Second).Last; !strings.Contains(last.Warning, "after its restart") {
 		t.Errorf("the at-most-once task has the warning %q", last.Warning)
 	}
-	sessions := coordinator.NewClient(c.at)
-	defer sessions.Close()
-	record, _, _ := must(sessions.Session(t.Context())).Get(t.Context(), task.AttemptPath(plain.ID(), 1))
-	if last := task.ParseAttempt(record); !strings.HasSuffix(last.Error, "before the blob store had its output") {
+	_, attempts, err := c.Task(t.Context(), plain.ID())
+	if last := must(attempts, err)[0]; !strings.HasSuffix(last.Error, "before the blob store had its output") {
 		t.Errorf("the interrupted attempt has the error %q", last.Error)
 	}
 

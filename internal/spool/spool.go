@@ -9,6 +9,7 @@
 package spool
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,7 +45,7 @@ type Item struct {
 	// IsManifest delays the upload until the earlier items are in the store.
 	IsManifest bool
 
-	// Link, if not nil, is spooled instead of a copy. A manifest cannot have a link.
+	// Link, if not nil, is spooled if there is no room or no time for a copy. A manifest cannot have a link.
 	Link *Link
 }
 
@@ -103,9 +104,9 @@ func (s *Spool) State() State {
 	return State{Blobs: len(s.queue), Bytes: s.bytes, Err: s.err}
 }
 
-// HasRoom reports whether the items would leave an eighth of the spool free for links and small blobs.
+// HasRoom reports whether copies of the items would leave an eighth of the spool free for links and small blobs.
 func (s *Spool) HasRoom(items []Item) bool {
-	return s.State().Bytes+cost(items...) <= s.cfg.Limit-s.cfg.Limit/8
+	return s.State().Bytes+cost(withoutLinks(items)...) <= s.cfg.Limit-s.cfg.Limit/8
 }
 
 // cost returns the space that the items take, in whole disk blocks.
@@ -129,13 +130,20 @@ func (s *Spool) Deliver(ctx context.Context, items []Item) (spooled bool, err er
 	if _, unreadable := errors.AsType[*blob.SourceError](cause); cause == nil || unreadable {
 		return false, cause
 	}
-	if err := s.add(items, cause); err != nil {
+	failure := cause
+	if ctx.Err() != nil { // the store is not at fault
+		failure = nil
+	}
+	if copies := withoutLinks(items); s.HasRoom(items) && (ctx.Err() == nil || cost(copies...) <= maxLateCopy) {
+		items = copies
+	}
+	if err := s.add(items, failure); err != nil {
 		return false, fmt.Errorf("%w, and %v", err, cause)
 	}
 	return true, nil
 }
 
-// add copies the items into the spool. The cause is the reason why they were not uploaded.
+// add copies the items into the spool. The cause is the store's error, if any.
 func (s *Spool) add(items []Item, cause error) error {
 	first, ok := s.reserve(items)
 	if !ok {
@@ -144,11 +152,11 @@ func (s *Spool) add(items []Item, cause error) error {
 	defer s.changed()
 	entries, err := s.copyAll(first, items)
 	s.mu.Lock()
-	began := err == nil && s.err == nil
+	began := err == nil && s.err == nil && cause != nil
 	if err != nil {
 		s.bytes -= cost(items...)
 	} else {
-		s.queue, s.err = append(s.queue, entries...), cause
+		s.queue, s.err = append(s.queue, entries...), cmp.Or(cause, s.err)
 	}
 	s.mu.Unlock()
 	if began {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -87,6 +88,24 @@ func TestBlobsOfAnotherClusterWaitAndExpire(t *testing.T) {
 		cfg.Scope = func(context.Context) string { return "a/" }
 		if runForAMinute(t, cfg); !store.has(foreign.Key) {
 			t.Error("the blob was not uploaded to its own cluster's store")
+		}
+	})
+}
+
+func TestCancelledDeliveryLinksALargeFileAndReportsNoOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, content := newFaultyStore(t), strings.Repeat("y", 2<<20)
+		cfg, large := spool.Config{Dir: t.TempDir(), Limit: 1 << 30, Store: blob.Store{Backend: store}}, item("t", content)
+		large.Link = &spool.Link{Path: filepath.Join(t.TempDir(), "stdout"), Offset: 4}
+		must(0, os.WriteFile(large.Link.Path, []byte("hole"+content), 0o600))
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		s := must(spool.Open(cfg))
+		if must(s.Deliver(ctx, []spool.Item{large})); s.State() != (spool.State{Blobs: 1, Bytes: 4096}) {
+			t.Errorf("state = %+v, want one link and no error", s.State())
+		}
+		if runForAMinute(t, cfg); !store.has(large.Key) {
+			t.Error("the linked file was not uploaded")
 		}
 	})
 }
