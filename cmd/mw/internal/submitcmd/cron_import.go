@@ -32,8 +32,8 @@ func cronImportCommand() *cli.Command {
 	return &cli.Command{
 		Name: "import", Usage: "create schedules from a crontab", UsageText: "mw cron import [flags] FILE",
 		Description: `Creates one schedule for each entry of the crontab FILE, or of stdin for -. If
-any line is invalid, nothing is imported. A schedule is named PREFIX-PROGRAM. The
-flags apply to all entries.
+any line is invalid, nothing is imported. A schedule is named PREFIX-PROGRAM.
+The flags apply to all entries.
 
 Importing a file again adds, changes and removes its schedules, and prints each
 difference. Schedules from another file, host or user are never removed. An
