@@ -180,6 +180,8 @@ func (s *saver) saveDir(f File) error {
 		s.createdDirs = append(s.createdDirs, f)
 	} else if info, statErr := s.root.Stat(f.Path); statErr == nil && info.IsDir() {
 		return nil // another process has created it
+	} else if target, linkErr := s.root.Readlink(f.Path); linkErr == nil {
+		return fmt.Errorf("%w: downloads do not follow the link to %q; choose another directory", err, target)
 	}
 	return err
 }

@@ -101,6 +101,7 @@ func importCrontab(c *cli.Context) error {
 	}
 	m.owner = caller.From(c.Context).Name
 	steps, kept, err := m.plan(existing)
+	warnDuplicates(steps, existing)
 	for _, s := range kept {
 		console.Notef(`warning: kept %s, which may belong to another crontab; if it is obsolete, run "mw cron rm %[1]s"`, s.Name)
 	}
@@ -113,6 +114,22 @@ func importCrontab(c *cli.Context) error {
 		return printImport(c, steps)
 	}
 	return applyImport(c, client, steps)
+}
+
+// warnDuplicates warns about added jobs that already have a schedule, as after the file was renamed.
+func warnDuplicates(steps []importStep, existing []ops.Schedule) {
+	names := make(map[crontab.Job]string)
+	for _, s := range existing {
+		names[jobOf(s.Cron, s.Spec)] = s.Name
+	}
+	for _, step := range steps {
+		if step.before != nil {
+			continue
+		}
+		if name := names[jobOf(step.after.Cron, specOf(*step.after))]; name != "" {
+			console.Notef("warning: %s has the same times and command as the schedule %s, so the job runs twice", step.name, name)
+		}
+	}
 }
 
 // isStream reports whether a file is stdin or a pipe, such as /dev/fd/63. Its name does not identify a crontab.

@@ -90,6 +90,7 @@ func TestEachExpandsValues(t *testing.T) {
 		{words: []string{"--rows", runs, "--", "x", "{lr}", "{seed}"}, want: []string{"x|0,1|7", "x|0,2|8"}},
 		{words: []string{"--var", "lr=0.1,0.2", "--var", "n=1-2", "--", "x", "{lr}{n}"}, want: []string{"x|0.11", "x|0.12", "x|0.21", "x|0.22"}},
 		{words: []string{"echo x > {}", "--dry-run", ":::", "a"}, err: "--dry-run follows the command line"},
+		{words: []string{"echo x > {}", "--dryrun", ":::", "a"}, err: "follows the command line"},
 		{words: []string{"echo {}", "-j4", ":::", "a"}, err: "-j4 follows the command line"},
 		{words: []string{"--gnu", "echo {}", "--retries=2", ":::", "a"}, err: "follows the command line"},
 		{words: []string{"rsync", "--dry-run", "--servers=s", ":::", "a"}, want: []string{"rsync|--dry-run|--servers=s|a"}},

@@ -72,6 +72,9 @@ func isListedFlag(c *cli.Context, word string) bool {
 	if c.Bool("gnu") {
 		return cmdline.MisplacedFlag(c, []string{"", word}) != ""
 	}
+	if word == "--dryrun" { // GNU parallel's other spelling
+		return true
+	}
 	name, _, _ := strings.Cut(strings.TrimPrefix(word[1:], "-"), "=")
 	if word[1] != '-' {
 		name = strings.TrimRight(name, "0123456789") // as in -j4

@@ -64,7 +64,7 @@ func warnUnreplacedPlaceholders(c *cli.Context) {
 }
 
 // innerShell matches the start of a command that runs its next argument as shell code.
-var innerShell = lazyregexp.New(`^(eval|(\S*/)?(ba|da|k|z)?sh( -\w+)* -[a-z]*c)$`)
+var innerShell = lazyregexp.New(`^(eval|trap|(\S*/)?(ba|da|k|z)?sh( -\w+)* -[a-z]*c)$`)
 
 // warnValuesAsCode warns about a placeholder inside the code for a second shell, which mw cannot quote. A
 // placeholder that is the whole code is meant to run.
