@@ -76,6 +76,8 @@ func interruptSubmits(t *testing.T, cfg mwtest.Config) {
 		t.Error(err)
 	}
 	left := must(openClient(t, c).Tasks(ctx, submit.Query{States: []string{submit.StateWaiting, submit.StateAssigned}}))(t)
+	// The master finishes a cancel request after its target, and "mw submit" waits only for the target.
+	left.Tasks = slices.DeleteFunc(left.Tasks, func(t submit.Task) bool { return t.Spec.Control != "" })
 	if len(left.Tasks) > 0 {
 		t.Errorf("%d tasks are left: %+v", len(left.Tasks), left.Tasks)
 	}

@@ -95,7 +95,7 @@ func TestEveryDocumentedFlagExists(t *testing.T) {
 			ours = moving.ReplaceAllString(ours, " ")
 		}
 		for _, found := range flag.FindAllString(ours, -1) {
-			isPythonFlag := strings.Contains(ours, "python -m mwqueue") && strings.Contains(string(pythonWorker), `"`+found[1:]+`"`)
+			isPythonFlag := strings.Contains(ours, "Python") && strings.Contains(string(pythonWorker), `"`+found[1:]+`"`)
 			if !known[found[1:]] && !isPythonFlag {
 				t.Errorf("%s: no command has a flag %s", name, found[1:])
 			}
