@@ -25,18 +25,18 @@ DEFAULT_GOGC  := -exec 'env -u GOGC'
 
 # The tests mostly wait, so more packages run in parallel than there are cores. The slowest packages start first.
 PARALLEL := -p 4 -parallel 4
-SLOWEST  := ./cmd/mw ./local ./internal/webui ./mwtest ./zkserver ./compat ./coordinator ./submit ./master ./worker ./zkserver/programs ./zkserver/difftest ./zkserver/suites
+SLOWEST  := ./cmd/mw ./local ./internal/api/webui ./mwtest ./zkserver ./compat ./coordinator ./submit ./master ./worker ./zkserver/programs ./zkserver/difftest ./zkserver/suites
 
 # `make race` skips packages whose tests only drive other processes, and packages that start no goroutines.
-# A test in internal/repocheck verifies the second list.
+# A test in internal/testing/repocheck verifies the second list.
 PROCESSES     := compat mwtest zkserver/programs zkserver/storm zkserver/suites
 NO_GOROUTINES := boottime compat/api httpguard jobscript master/arrays master/board master/schedule machine task task/array task/timetable \
 	taskfile values worker/gpu zkserver/apache zkserver/backup zkserver/certs zkserver/command zkserver/ensemble/commands \
 	zkserver/ensemble/membership zkserver/ensemble/raftlog zkserver/serverlist zkserver/session zkserver/snapshot \
 	zkserver/storm/history zkserver/txn zkserver/wal zkserver/watch zkserver/wire zkserver/zoocfg \
-	internal/allocation internal/autoscale/ticket internal/bulk internal/constraint internal/cpusteal internal/crontab internal/ctxtime \
-	internal/hookhealth internal/hostlist internal/inputs internal/keylimit internal/localzone internal/mask internal/owners internal/parallel \
-	internal/retries internal/signals internal/taskcounter internal/testenv internal/webhook internal/workerhealth internal/workflow
+	internal/sys/allocation internal/record/ticket internal/record/bulk internal/syntax/constraint internal/sys/cpusteal internal/syntax/crontab internal/sys/ctxtime \
+	internal/record/hookhealth internal/syntax/hostlist internal/data/inputs internal/record/keylimit internal/sys/localzone internal/syntax/mask internal/record/owners internal/policy/parallel \
+	internal/policy/retries internal/record/signals internal/record/taskcounter internal/testing/testenv internal/record/webhook internal/record/workerhealth internal/policy/workflow
 
 .PHONY: help build install uninstall dist dist-test test long race race-packages race-compile lint test-python interop demo chaos deaths failover storm sim soak bench bench-queue bench-python bench-ensemble fuzz
 help: ## list the targets
@@ -78,7 +78,7 @@ race: ## run the short, concurrent tests under the race detector
 
 # CI runs the race detector only on these packages, which have most of the concurrent code.
 race-packages:
-	@echo ./zkserver ./coordinator ./submit ./master ./worker ./internal/api/server ./internal/ops ./internal/blobstore
+	@echo ./zkserver ./coordinator ./submit ./master ./worker ./internal/api/server ./internal/ops ./internal/data/blobstore
 
 # Fills the build cache for `make race`, without linking or running the tests.
 race-compile:
@@ -120,7 +120,7 @@ sim: ## simulate SEEDS ensembles under faults and print the failing seeds
 	go test -count=1 -v -timeout 24h -run 'TestLongEnsembleUnderFaults' ./zkserver/ensemble -sim.seeds $(SEEDS)
 
 soak: build ## run a cluster under load and random faults for an hour, and check for leaks
-	go test -count=1 -v -timeout 0 -run TestSoak ./internal/soak -args -duration 1h
+	go test -count=1 -v -timeout 0 -run TestSoak ./internal/testing/soak -args -duration 1h
 
 bench: build ## benchmark the queue against raw fork/exec, and the server against Apache ZooKeeper
 	@[ -x /usr/share/zookeeper/bin/zkServer.sh ] || apt-get install -y --no-install-recommends zookeeper default-jre-headless

@@ -3,9 +3,9 @@ package mw
 import (
 	"context"
 
-	"github.com/mwqueue/mw/internal/parent"
-	"github.com/mwqueue/mw/internal/parent/children"
-	"github.com/mwqueue/mw/internal/retries/lookup"
+	"github.com/mwqueue/mw/internal/ops/children"
+	"github.com/mwqueue/mw/internal/policy/parent"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )

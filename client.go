@@ -11,7 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/caller"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"

@@ -13,7 +13,7 @@ import (
 
 	"github.com/mwqueue/mw"
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/testenv"
+	"github.com/mwqueue/mw/internal/testing/testenv"
 	"github.com/mwqueue/mw/local"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/worker"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/mwqueue/mw/internal/localzone"
+	"github.com/mwqueue/mw/internal/sys/localzone"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )

@@ -3,7 +3,7 @@ package access
 import (
 	"testing"
 
-	"github.com/mwqueue/mw/internal/testenv"
+	"github.com/mwqueue/mw/internal/testing/testenv"
 )
 
 func TestMain(m *testing.M) {

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/compat"
-	"github.com/mwqueue/mw/internal/testenv"
+	"github.com/mwqueue/mw/internal/testing/testenv"
 	"github.com/mwqueue/mw/mwtest"
 )
 

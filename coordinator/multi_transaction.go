@@ -11,8 +11,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/mwqueue/mw/coordinator/zkconn"
-	"github.com/mwqueue/mw/internal/owners"
-	"github.com/mwqueue/mw/internal/secret"
+	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/record/secret"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -7,7 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 )
 
 // Insist calls the write function, retries as long as that function returns [ErrTryLater], and

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator/zkconn"
-	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 )
 
 // A Directory selects what [Session.WatchDirectory] watches.

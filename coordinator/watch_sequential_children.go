@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator/zkconn"
-	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/task"
 )
 

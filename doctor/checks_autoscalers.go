@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/autoscale"
-	"github.com/mwqueue/mw/internal/autoscale/ticket"
+	"github.com/mwqueue/mw/internal/record/ticket"
 	"github.com/mwqueue/mw/submit"
 )
 

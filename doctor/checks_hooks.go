@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/hookhealth"
+	"github.com/mwqueue/mw/internal/record/hookhealth"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/certexpiry"
+	"github.com/mwqueue/mw/internal/security/certexpiry"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/task"
 )

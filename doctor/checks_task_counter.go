@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/taskcounter"
+	"github.com/mwqueue/mw/internal/record/taskcounter"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )

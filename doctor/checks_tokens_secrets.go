@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/auth"
-	"github.com/mwqueue/mw/internal/certexpiry"
-	"github.com/mwqueue/mw/internal/secret"
+	"github.com/mwqueue/mw/internal/record/secret"
+	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/security/certexpiry"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )

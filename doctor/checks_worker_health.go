@@ -3,7 +3,7 @@ package doctor
 import (
 	"fmt"
 
-	"github.com/mwqueue/mw/internal/workerhealth"
+	"github.com/mwqueue/mw/internal/record/workerhealth"
 )
 
 // findSickWorkers reports the workers that are unhealthy, suspect or quarantined.

@@ -1,6 +1,6 @@
 package doctor
 
-import "github.com/mwqueue/mw/internal/blobstore"
+import "github.com/mwqueue/mw/internal/data/blobstore"
 
 // A Finding is one current or upcoming problem.
 type Finding struct {

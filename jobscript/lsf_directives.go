@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/lazyregexp"
+	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 )
 
 // lsfOptions describes bsub of LSF.

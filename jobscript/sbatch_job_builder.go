@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/constraint"
-	"github.com/mwqueue/mw/internal/hostlist"
+	"github.com/mwqueue/mw/internal/syntax/constraint"
+	"github.com/mwqueue/mw/internal/syntax/hostlist"
 )
 
 // Caller describes the user and the environment that submit a script.

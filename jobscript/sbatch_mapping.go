@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/lazyregexp"
-	"github.com/mwqueue/mw/internal/signals"
+	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/task"
 )
 

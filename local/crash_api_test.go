@@ -10,12 +10,12 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/auth"
-	"github.com/mwqueue/mw/internal/caller"
-	"github.com/mwqueue/mw/internal/ctxtime"
-	"github.com/mwqueue/mw/internal/lease"
-	"github.com/mwqueue/mw/internal/remote"
-	"github.com/mwqueue/mw/internal/secret"
+	"github.com/mwqueue/mw/internal/api/remote"
+	"github.com/mwqueue/mw/internal/record/lease"
+	"github.com/mwqueue/mw/internal/record/secret"
+	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/mwqueue/mw/internal/blob"
-	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -79,7 +79,7 @@ func TestLongCrashAtEveryWrite(t *testing.T) {
 // leaving it out.
 var uncoveredWrites = map[string]string{
 	"client create /locks": "package coordinator tests locks and groups under faults", "client delete /locks": "see /locks",
-	"master delete /blobstore/pins": "needs an hour; package internal/blobstore tests pins while masters crash",
+	"master delete /blobstore/pins": "needs an hour; package internal/data/blobstore tests pins while masters crash",
 	"master create /blobstore/*":    "masters without a direct endpoint write no server record", "master delete /blobstore/*": "see /blobstore/*", "master set /blobstore/servers/*": "see /blobstore/*",
 	"client create /groups": "see /locks", "client delete /groups": "see /locks",
 	"master delete /private-secrets": "no operation deletes an owner's znode",

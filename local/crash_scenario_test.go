@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/deaths"
-	"github.com/mwqueue/mw/internal/owners"
-	"github.com/mwqueue/mw/internal/workerhealth"
+	"github.com/mwqueue/mw/internal/record/deaths"
+	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/record/workerhealth"
 	"github.com/mwqueue/mw/mwtest"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"

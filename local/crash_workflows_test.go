@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/retries"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )

@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/web"
 	"github.com/mwqueue/mw/worker"

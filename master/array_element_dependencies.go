@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/retries"
-	"github.com/mwqueue/mw/internal/retries/lookup"
-	"github.com/mwqueue/mw/internal/workflow"
+	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/placement"
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"

@@ -13,8 +13,8 @@ import (
 
 	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/httpguard"
-	"github.com/mwqueue/mw/internal/blob"
-	"github.com/mwqueue/mw/internal/hookhealth"
+	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/record/hookhealth"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"

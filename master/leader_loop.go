@@ -12,7 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/webhook/outbox"
+	"github.com/mwqueue/mw/internal/store/outbox"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/master/history"
 	"github.com/mwqueue/mw/master/keys"

@@ -9,7 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/lease"
+	"github.com/mwqueue/mw/internal/record/lease"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/owners"
+	"github.com/mwqueue/mw/internal/record/owners"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )

@@ -10,8 +10,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/deaths"
-	"github.com/mwqueue/mw/internal/gang"
+	"github.com/mwqueue/mw/internal/record/deaths"
+	"github.com/mwqueue/mw/internal/record/gang"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"

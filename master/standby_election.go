@@ -11,9 +11,9 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/direct"
-	"github.com/mwqueue/mw/internal/blobstore"
-	"github.com/mwqueue/mw/internal/gopool"
-	"github.com/mwqueue/mw/internal/seal"
+	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/sys/gopool"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 )

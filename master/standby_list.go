@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/direct"
-	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/task"
 )
 

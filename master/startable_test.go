@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/owners"
+	"github.com/mwqueue/mw/internal/record/owners"
 	"github.com/mwqueue/mw/task"
 )
 

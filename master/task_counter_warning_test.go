@@ -13,7 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/taskcounter"
+	"github.com/mwqueue/mw/internal/record/taskcounter"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver"

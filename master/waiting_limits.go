@@ -8,7 +8,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/backlog"
+	"github.com/mwqueue/mw/internal/record/backlog"
 	"github.com/mwqueue/mw/metrics"
 	"github.com/mwqueue/mw/task"
 )

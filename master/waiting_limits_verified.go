@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/backlog"
+	"github.com/mwqueue/mw/internal/record/backlog"
 	"github.com/mwqueue/mw/task"
 )
 

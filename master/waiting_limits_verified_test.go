@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/caller"
-	"github.com/mwqueue/mw/internal/owners"
+	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/task"
 )
 

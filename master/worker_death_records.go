@@ -10,7 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/deaths"
+	"github.com/mwqueue/mw/internal/record/deaths"
 	"github.com/mwqueue/mw/master/board"
 )
 

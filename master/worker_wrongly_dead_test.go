@@ -9,7 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/direct"
-	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
 )

@@ -7,12 +7,12 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/attempts"
-	"github.com/mwqueue/mw/internal/blobstore"
-	"github.com/mwqueue/mw/internal/dependency"
-	"github.com/mwqueue/mw/internal/jsonfields"
-	"github.com/mwqueue/mw/internal/retries/lookup"
-	"github.com/mwqueue/mw/internal/workflow"
+	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/data/dependency"
+	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 )

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/backlog"
-	"github.com/mwqueue/mw/internal/blobstore"
-	"github.com/mwqueue/mw/internal/seal"
+	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/record/backlog"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/submit/internal/coalesce"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"

@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/ctxtime"
-	"github.com/mwqueue/mw/internal/deaths"
+	"github.com/mwqueue/mw/internal/record/deaths"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/task"
 )
 

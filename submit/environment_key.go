@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/seal"
+	"github.com/mwqueue/mw/internal/security/seal"
 )
 
 // EnvironmentKey returns the public key that encrypts [task.Spec].EncryptedEnv. It is for mw's own

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/caller"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/backlog"
-	"github.com/mwqueue/mw/internal/owners"
+	"github.com/mwqueue/mw/internal/record/backlog"
+	"github.com/mwqueue/mw/internal/record/owners"
 )
 
 // Owners returns the owners that have limits, unfinished tasks or recent usage, sorted by name. The

@@ -3,8 +3,8 @@ package submit
 import (
 	"context"
 
-	"github.com/mwqueue/mw/internal/audit"
-	"github.com/mwqueue/mw/internal/caller"
+	"github.com/mwqueue/mw/internal/security/audit"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/keylimit"
+	"github.com/mwqueue/mw/internal/record/keylimit"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -6,7 +6,7 @@ import (
 	"io"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/lease"
+	"github.com/mwqueue/mw/internal/record/lease"
 )
 
 // remoteOutput returns the ends of a running attempt's streams, which are in the lease of its remote worker.

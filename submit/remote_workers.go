@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/lease"
+	"github.com/mwqueue/mw/internal/record/lease"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )

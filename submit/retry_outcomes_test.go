@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/mwqueue/mw/internal/caller"
-	"github.com/mwqueue/mw/internal/seal"
+	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )

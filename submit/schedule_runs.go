@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/mwqueue/mw/internal/caller"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/timetable"
 )

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/cronsyntax"
+	"github.com/mwqueue/mw/internal/syntax/cronsyntax"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/timetable"
 	"golang.org/x/sync/errgroup"

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/caller"
-	"github.com/mwqueue/mw/internal/secret"
+	"github.com/mwqueue/mw/internal/record/secret"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/task"
 )
 

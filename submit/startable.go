@@ -7,7 +7,7 @@ import (
 	"net/url"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/placement"
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/blobstore"
-	"github.com/mwqueue/mw/internal/caller"
-	"github.com/mwqueue/mw/internal/webhook/outbox"
+	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/store/outbox"
 	"github.com/mwqueue/mw/task"
 	"golang.org/x/sync/errgroup"
 )

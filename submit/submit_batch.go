@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/backlog"
-	"github.com/mwqueue/mw/internal/caller"
+	"github.com/mwqueue/mw/internal/record/backlog"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/taskcounter"
+	"github.com/mwqueue/mw/internal/record/taskcounter"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/workerhealth"
+	"github.com/mwqueue/mw/internal/record/workerhealth"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/workerhealth"
+	"github.com/mwqueue/mw/internal/record/workerhealth"
 )
 
 // findHealthChanges reports the workers whose health record has changed since the previous poll.

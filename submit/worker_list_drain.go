@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/gang"
-	"github.com/mwqueue/mw/internal/lease"
+	"github.com/mwqueue/mw/internal/record/gang"
+	"github.com/mwqueue/mw/internal/record/lease"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"

@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/mwqueue/mw/internal/caller"
-	"github.com/mwqueue/mw/internal/retries"
-	"github.com/mwqueue/mw/internal/retries/lookup"
-	"github.com/mwqueue/mw/internal/workflow"
+	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/task"
 )
 

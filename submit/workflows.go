@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/caller"
-	"github.com/mwqueue/mw/internal/retries/lookup"
-	"github.com/mwqueue/mw/internal/workflow"
+	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/task"
 )
 

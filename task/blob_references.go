@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/blob"
+	"github.com/mwqueue/mw/internal/record/blobref"
 )
 
 // Inputs refers to data in the cluster's blob store that a task receives. A reference has the form
@@ -99,11 +99,11 @@ func (s *Spec) validateInputs() error {
 		return errors.New("task: spec: set either stdin or inputs.stdin, not both")
 	case (in.ElementFiles == "") != (len(in.ElementPaths) == 0) || in.ElementFiles != "" && s.Array == nil:
 		return errors.New("task: spec: inputs.element_files and inputs.element_paths require each other and an array")
-	case cmp.Or(in.Files, in.ElementFiles, in.Stdin, in.Arguments) != "" && (!blob.ValidPath(in.Namespace) || strings.ContainsAny(in.Namespace, "/.")):
+	case cmp.Or(in.Files, in.ElementFiles, in.Stdin, in.Arguments) != "" && (!blobref.ValidPath(in.Namespace) || strings.ContainsAny(in.Namespace, "/.")):
 		return fmt.Errorf("task: spec: inputs: %.80q is not a valid namespace", in.Namespace)
 	}
 	for _, ref := range []string{in.Files, in.ElementFiles, in.Stdin, in.Arguments, in.FilesDigest, in.ElementFilesDigest} {
-		if ref != "" && !blob.Ref(ref).Valid() {
+		if ref != "" && !blobref.Valid(ref) {
 			return fmt.Errorf("task: spec: inputs: %.100q is not a blob reference: want a SHA-256 in hex, a dash and a size", ref)
 		}
 	}
@@ -132,9 +132,9 @@ type Artifacts struct {
 // valid reports whether the references are well formed, which also bounds their size.
 func (a Artifacts) valid() bool {
 	for _, ref := range []string{a.Stdout, a.Stderr, a.Result, a.Files} {
-		if ref != "" && !blob.Ref(ref).Valid() {
+		if ref != "" && !blobref.Valid(ref) {
 			return false
 		}
 	}
-	return blob.ValidPath(a.Namespace)
+	return blobref.ValidPath(a.Namespace)
 }

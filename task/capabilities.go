@@ -5,17 +5,17 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/backlog"
-	"github.com/mwqueue/mw/internal/bulk"
-	"github.com/mwqueue/mw/internal/cronsyntax"
-	"github.com/mwqueue/mw/internal/gang"
-	"github.com/mwqueue/mw/internal/keylimit"
-	"github.com/mwqueue/mw/internal/lease"
-	"github.com/mwqueue/mw/internal/owners"
-	"github.com/mwqueue/mw/internal/payloadlist"
-	"github.com/mwqueue/mw/internal/secret"
-	"github.com/mwqueue/mw/internal/signals"
-	"github.com/mwqueue/mw/internal/webhook"
+	"github.com/mwqueue/mw/internal/record/backlog"
+	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/record/gang"
+	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/record/lease"
+	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/record/payloadlist"
+	"github.com/mwqueue/mw/internal/record/secret"
+	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/record/webhook"
+	"github.com/mwqueue/mw/internal/syntax/cronsyntax"
 )
 
 // Words returns the capabilities of this version of mw: the values that it supports in

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/mwqueue/mw/internal/lazyregexp"
-	"github.com/mwqueue/mw/internal/shellsyntax"
+	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 )
 
 // wordShell is the capability to run a command line with another shell than sh.

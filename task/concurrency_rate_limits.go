@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/keylimit"
+	"github.com/mwqueue/mw/internal/record/keylimit"
 )
 
 // Limit is a cluster-wide concurrency limit or rate limit on a named resource. It is the data of

@@ -14,7 +14,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/mwqueue/mw/internal/jsonfields"
+	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 )
 
 // Finished is the history's record of a task whose znodes have been deleted.

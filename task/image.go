@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/lazyregexp"
-	"github.com/mwqueue/mw/internal/signals"
+	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 )
 
 // wordImage is the capability to run a task in a container.

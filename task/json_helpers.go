@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/mwqueue/mw/internal/jsonfields"
+	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 )
 
 func isJSONObject(data []byte) bool {

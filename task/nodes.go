@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/mwqueue/mw/internal/gang"
+	"github.com/mwqueue/mw/internal/record/gang"
 )
 
 // attachKeyLength is the length of a public key in base64.

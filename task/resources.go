@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/constraint"
-	"github.com/mwqueue/mw/internal/keylimit"
+	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/syntax/constraint"
 )
 
 // Amounts maps resource names to quantities. It describes either a worker's resources or a task's

@@ -8,15 +8,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/backlog"
-	"github.com/mwqueue/mw/internal/bulk"
-	"github.com/mwqueue/mw/internal/deaths"
-	"github.com/mwqueue/mw/internal/keylimit"
-	"github.com/mwqueue/mw/internal/lease"
-	"github.com/mwqueue/mw/internal/owners"
-	"github.com/mwqueue/mw/internal/secret"
-	"github.com/mwqueue/mw/internal/webhook"
-	"github.com/mwqueue/mw/internal/workerhealth"
+	"github.com/mwqueue/mw/internal/record/backlog"
+	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/record/deaths"
+	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/record/lease"
+	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/record/secret"
+	"github.com/mwqueue/mw/internal/record/webhook"
+	"github.com/mwqueue/mw/internal/record/workerhealth"
 )
 
 // TokensPath is the parent of the records of the HTTP API's tokens.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/signals"
-	"github.com/mwqueue/mw/internal/units"
+	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/syntax/units"
 )
 
 // A Signal is sent to a command shortly before its time limit, so that the command can save a

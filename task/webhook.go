@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/mwqueue/mw/internal/webhook"
+	"github.com/mwqueue/mw/internal/record/webhook"
 )
 
 // Delivery returns the path prefix and the data of the webhook delivery for a task that reaches the given

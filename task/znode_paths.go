@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/owners"
-	"github.com/mwqueue/mw/internal/secret"
+	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/record/secret"
 )
 
 // The queue's top-level znodes.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/mwqueue/mw/internal/textwidth"
+	"github.com/mwqueue/mw/internal/syntax/textwidth"
 )
 
 // A Key is a typed character or the name of a special key.

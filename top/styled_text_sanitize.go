@@ -6,7 +6,7 @@ import (
 
 	"github.com/rivo/uniseg"
 
-	"github.com/mwqueue/mw/internal/textwidth"
+	"github.com/mwqueue/mw/internal/syntax/textwidth"
 )
 
 // A Line is one row of the terminal, made of styled spans.

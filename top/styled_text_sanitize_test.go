@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/mwqueue/mw/internal/textwidth"
+	"github.com/mwqueue/mw/internal/syntax/textwidth"
 )
 
 func TestOutputNeutralizesControlSequences(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/textwidth"
+	"github.com/mwqueue/mw/internal/syntax/textwidth"
 )
 
 // A Sheet is the static definition of a table.

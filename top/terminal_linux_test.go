@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/testenv"
+	"github.com/mwqueue/mw/internal/testing/testenv"
 	"golang.org/x/sys/unix"
 )
 

@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/lazyregexp"
+	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 )
 
 // ReadRows returns a table with named columns. The input is either JSON Lines or CSV. CSV input

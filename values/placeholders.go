@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/lazyregexp"
-	"github.com/mwqueue/mw/internal/shellsyntax"
+	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/task"
 )
 

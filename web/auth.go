@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/mwqueue/mw/internal/webui"
+	"github.com/mwqueue/mw/internal/api/webui"
 )
 
 // lockedPage explains how to sign in.

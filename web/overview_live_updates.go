@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/mwqueue/mw/internal/placement"
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/master"
 )
 

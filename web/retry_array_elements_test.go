@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/audit"
+	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/local"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"

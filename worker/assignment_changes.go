@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/attempts"
-	"github.com/mwqueue/mw/internal/jsonfields"
+	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )

@@ -9,8 +9,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/attempts"
-	"github.com/mwqueue/mw/internal/gang"
+	"github.com/mwqueue/mw/internal/record/gang"
+	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/turns"

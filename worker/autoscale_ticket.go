@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/autoscale/ticket"
+	"github.com/mwqueue/mw/internal/record/ticket"
 )
 
 var errTicketRevoked = errors.New("the autoscaler has revoked this worker's ticket, because the worker started too late or was replaced")

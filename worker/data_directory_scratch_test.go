@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/attempts"
+	"github.com/mwqueue/mw/internal/store/attempts"
 	"golang.org/x/sys/unix"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/mwqueue/mw/internal/dependency"
+	"github.com/mwqueue/mw/internal/data/dependency"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/output"
 )

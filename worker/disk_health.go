@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/diskspace"
+	"github.com/mwqueue/mw/internal/sys/diskspace"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/output"
 )

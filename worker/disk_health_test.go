@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/diskspace"
+	"github.com/mwqueue/mw/internal/sys/diskspace"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -7,10 +7,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/mwqueue/mw/internal/blob"
-	"github.com/mwqueue/mw/internal/blobstore"
-	"github.com/mwqueue/mw/internal/ctxtime"
-	"github.com/mwqueue/mw/internal/spool"
+	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/data/spool"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/worker/output"
 	"github.com/mwqueue/mw/worker/turns"
 )

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/step"
+	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/worker/account"
 	"golang.org/x/sys/unix"
 )

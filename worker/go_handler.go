@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/attempts"
-	"github.com/mwqueue/mw/internal/caller"
-	"github.com/mwqueue/mw/internal/parent"
+	"github.com/mwqueue/mw/internal/policy/parent"
+	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
 	"github.com/mwqueue/mw/worker/progress"

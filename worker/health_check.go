@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/ctxtime"
-	"github.com/mwqueue/mw/internal/workerhealth"
+	"github.com/mwqueue/mw/internal/record/workerhealth"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 )
 
 const (

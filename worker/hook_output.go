@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/mwqueue/mw/internal/dependency"
+	"github.com/mwqueue/mw/internal/data/dependency"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )

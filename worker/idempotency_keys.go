@@ -3,8 +3,8 @@ package worker
 import (
 	"strconv"
 
-	"github.com/mwqueue/mw/internal/attempts"
-	"github.com/mwqueue/mw/internal/caller"
+	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/store/attempts"
 )
 
 // idempotencyKey returns a UUID that identifies the attempt's task or array element. Every worker

@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/mwqueue/mw/internal/blob"
-	"github.com/mwqueue/mw/internal/blobstore"
-	"github.com/mwqueue/mw/internal/filetree"
+	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/sys/filetree"
 )
 
 // timestampGranularity is the resolution of the coarsest file system's timestamps.

@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/hostlist"
-	"github.com/mwqueue/mw/internal/step"
+	"github.com/mwqueue/mw/internal/launch/step"
+	"github.com/mwqueue/mw/internal/syntax/hostlist"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/allocation"
+	"github.com/mwqueue/mw/internal/sys/allocation"
 	"github.com/rs/zerolog"
 )
 

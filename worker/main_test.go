@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/mwqueue/mw/internal/testenv"
+	"github.com/mwqueue/mw/internal/testing/testenv"
 )
 
 func TestMain(m *testing.M) {

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/certexpiry"
-	"github.com/mwqueue/mw/internal/procmetrics"
+	"github.com/mwqueue/mw/internal/security/certexpiry"
+	"github.com/mwqueue/mw/internal/sys/procmetrics"
 	"github.com/mwqueue/mw/metrics"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/progress"

@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/attempts"
-	"github.com/mwqueue/mw/internal/gang"
-	"github.com/mwqueue/mw/internal/jsonfields"
-	"github.com/mwqueue/mw/internal/step"
+	"github.com/mwqueue/mw/internal/launch/step"
+	"github.com/mwqueue/mw/internal/record/gang"
+	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/webhook"
+	"github.com/mwqueue/mw/internal/record/webhook"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )

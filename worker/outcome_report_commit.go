@@ -10,7 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/webhook"
+	"github.com/mwqueue/mw/internal/record/webhook"
 	"github.com/mwqueue/mw/task"
 )
 

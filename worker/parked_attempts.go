@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/task"
 )
 

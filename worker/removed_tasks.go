@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/attempts"
-	"github.com/mwqueue/mw/internal/bulk"
+	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/uncharged"
+	"github.com/mwqueue/mw/internal/record/uncharged"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/output"

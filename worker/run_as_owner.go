@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/singleflight"
 	"golang.org/x/sys/unix"
 
-	"github.com/mwqueue/mw/internal/seal"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/worker/account"
 	"github.com/mwqueue/mw/worker/progress"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mwqueue/mw/internal/seal"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
 )

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/attempts"
-	"github.com/mwqueue/mw/internal/parent"
-	"github.com/mwqueue/mw/internal/step"
+	"github.com/mwqueue/mw/internal/launch/step"
+	"github.com/mwqueue/mw/internal/policy/parent"
+	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/gpu"
 	"github.com/mwqueue/mw/worker/output"

@@ -14,9 +14,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/attempts"
-	"github.com/mwqueue/mw/internal/container"
-	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/launch/container"
+	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
 	"github.com/mwqueue/mw/worker/guard"

@@ -13,9 +13,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/container"
-	"github.com/mwqueue/mw/internal/ctxtime"
-	"github.com/mwqueue/mw/internal/procusage"
+	"github.com/mwqueue/mw/internal/launch/container"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/procusage"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
 )

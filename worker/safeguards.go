@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/workerhealth"
+	"github.com/mwqueue/mw/internal/record/workerhealth"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -3,7 +3,7 @@ package worker
 import (
 	"sync"
 
-	"github.com/mwqueue/mw/internal/parent"
+	"github.com/mwqueue/mw/internal/policy/parent"
 	"github.com/mwqueue/mw/task"
 )
 

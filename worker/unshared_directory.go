@@ -3,7 +3,7 @@ package worker
 import (
 	"strings"
 
-	"github.com/mwqueue/mw/internal/dirid"
+	"github.com/mwqueue/mw/internal/sys/dirid"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -18,7 +18,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/internal/rawio"
+	"github.com/mwqueue/mw/internal/sys/rawio"
 	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/operators"
 	"github.com/mwqueue/mw/zkserver/session"

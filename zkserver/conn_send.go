@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/mwqueue/mw/internal/aligntick"
+	"github.com/mwqueue/mw/internal/sys/aligntick"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/mwqueue/mw/internal/certexpiry"
+	"github.com/mwqueue/mw/internal/security/certexpiry"
 	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 )

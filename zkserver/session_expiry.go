@@ -6,7 +6,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/mwqueue/mw/internal/aligntick"
+	"github.com/mwqueue/mw/internal/sys/aligntick"
 	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 	"github.com/mwqueue/mw/zkserver/session"

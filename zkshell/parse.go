@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode/utf16"
 
-	"github.com/mwqueue/mw/internal/lazyregexp"
+	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 )
 
 // wordPattern matches a word as zkCli defines it. A word is either a quoted string, or unquoted

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/cpusteal"
+	"github.com/mwqueue/mw/internal/sys/cpusteal"
 )
 
 // allFigures lists the values of -figures, in measurement order.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/bench"
-	"github.com/mwqueue/mw/internal/cpusteal"
+	"github.com/mwqueue/mw/internal/sys/cpusteal"
 	"github.com/mwqueue/mw/task"
 )
 

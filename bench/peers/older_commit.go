@@ -54,7 +54,7 @@ func buildCommit(ctx context.Context, programs, commit string) (string, error) {
 			git -C ../.. archive "$1" | tar x -C "$0"
 			(cd "$0" && go build -o bin/mw ./cmd/mw)
 		fi
-		mkdir -p "$0/internal" && cp -R ../../internal/cpusteal ../../internal/slurmcluster "$0/internal"
+		mkdir -p "$0/internal" && cp -R ../../internal/sys/cpusteal ../../internal/testing/slurmcluster "$0/internal"
 		cp go.sum "$0/bin/peers.sum"
 		sed "s|=> \.\./\.\.$|=> $0|" go.mod > "$0/bin/peers.mod"
 		GOWORK=off go build -mod=mod -modfile="$0/bin/peers.mod" -o "$0/bin/peers" .`

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/mwqueue/mw/internal/cpusteal"
+	"github.com/mwqueue/mw/internal/sys/cpusteal"
 )
 
 // A report holds the benchmark's results, as medians over the rounds.

@@ -12,7 +12,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/mwqueue/mw/internal/cpusteal"
+	"github.com/mwqueue/mw/internal/sys/cpusteal"
 )
 
 // workloads maps the values of -mode, other than "queues", to their benchmarks.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/slurmcluster"
+	"github.com/mwqueue/mw/internal/testing/slurmcluster"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/taskcmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/tokencmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/zkcmd"
-	"github.com/mwqueue/mw/internal/caller"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )

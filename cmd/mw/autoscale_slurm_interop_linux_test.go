@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/mwqueue/mw/internal/slurmtest"
+	"github.com/mwqueue/mw/internal/testing/slurmtest"
 )
 
 const autoscaleOnSlurm = `

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mwqueue/mw/internal/testenv"
+	"github.com/mwqueue/mw/internal/testing/testenv"
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 

@@ -39,7 +39,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
-	"github.com/mwqueue/mw/internal/localzone"
+	"github.com/mwqueue/mw/internal/sys/localzone"
 )
 
 func main() {

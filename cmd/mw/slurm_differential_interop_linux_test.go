@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/mwqueue/mw/internal/slurmtest"
+	"github.com/mwqueue/mw/internal/testing/slurmtest"
 	"github.com/rogpeppe/go-internal/diff"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/mwqueue/mw/internal/slurmtest"
+	"github.com/mwqueue/mw/internal/testing/slurmtest"
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 

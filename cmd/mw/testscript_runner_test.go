@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/slurmcmd"
-	"github.com/mwqueue/mw/internal/testenv"
+	"github.com/mwqueue/mw/internal/testing/testenv"
 	"github.com/mwqueue/mw/mwtest"
 	"github.com/rogpeppe/go-internal/testscript"
 )

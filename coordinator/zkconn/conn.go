@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mwqueue/mw/internal/rawio"
+	"github.com/mwqueue/mw/internal/sys/rawio"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 

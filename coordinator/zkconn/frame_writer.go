@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/rawio"
+	"github.com/mwqueue/mw/internal/sys/rawio"
 )
 
 // maxSpareBuffer is the largest write buffer that is kept for reuse.

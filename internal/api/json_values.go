@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/mwqueue/mw/internal/units"
+	"github.com/mwqueue/mw/internal/syntax/units"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )

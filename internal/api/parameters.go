@@ -14,7 +14,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/mwqueue/mw/internal/units"
+	"github.com/mwqueue/mw/internal/syntax/units"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -22,7 +22,7 @@ package api
 import (
 	"time"
 
-	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/security/auth"
 )
 
 // DefaultPort is the port on which masters serve the API.

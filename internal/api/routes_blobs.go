@@ -1,10 +1,10 @@
 package api
 
 import (
-	"github.com/mwqueue/mw/internal/auth"
-	"github.com/mwqueue/mw/internal/blob"
-	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/security/auth"
 )
 
 // These routes manage the blob store and upload inputs. No route downloads a blob by its hash:

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/mwqueue/mw/internal/auth"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/ops/dashboard"
-	"github.com/mwqueue/mw/internal/units"
+	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/syntax/units"
 	"github.com/mwqueue/mw/task"
 )
 

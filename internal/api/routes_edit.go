@@ -1,7 +1,7 @@
 package api
 
 import (
-	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/task"
 )
 

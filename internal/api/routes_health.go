@@ -2,8 +2,8 @@ package api
 
 import (
 	"github.com/mwqueue/mw/doctor"
-	"github.com/mwqueue/mw/internal/auth"
-	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/security/auth"
 )
 
 // The routes for diagnostics.

@@ -5,8 +5,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/auth"
-	"github.com/mwqueue/mw/internal/filetree"
+	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )

@@ -3,9 +3,9 @@ package api
 import (
 	"time"
 
-	"github.com/mwqueue/mw/internal/audit"
-	"github.com/mwqueue/mw/internal/auth"
-	"github.com/mwqueue/mw/internal/owners"
+	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/security/audit"
+	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/task"
 )
 

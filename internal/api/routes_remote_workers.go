@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -1,8 +1,8 @@
 package api
 
 import (
-	"github.com/mwqueue/mw/internal/auth"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/security/auth"
 )
 
 // SignalTask reaches a task's running commands.

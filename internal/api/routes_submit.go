@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/mwqueue/mw/internal/auth"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/auth"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/retries"
+	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )

@@ -1,8 +1,8 @@
 package api
 
 import (
-	"github.com/mwqueue/mw/internal/auth"
-	"github.com/mwqueue/mw/internal/webhook/outbox"
+	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/store/outbox"
 )
 
 // These routes manage webhooks.

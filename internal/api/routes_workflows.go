@@ -3,9 +3,9 @@ package api
 import (
 	"net/http"
 
-	"github.com/mwqueue/mw/internal/auth"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/retries"
+	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -13,8 +13,8 @@ import (
 	"unicode"
 	"unicode/utf16"
 
-	"github.com/mwqueue/mw/internal/jsonfields"
-	"github.com/mwqueue/mw/internal/lazyregexp"
+	"github.com/mwqueue/mw/internal/syntax/jsonfields"
+	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/autoscale/ticket"
-	"github.com/mwqueue/mw/internal/placement"
-	"github.com/mwqueue/mw/internal/restorelog"
+	"github.com/mwqueue/mw/internal/policy/placement"
+	"github.com/mwqueue/mw/internal/record/restorelog"
+	"github.com/mwqueue/mw/internal/record/ticket"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
 	"github.com/mwqueue/mw/zkserver/zktest"

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/autoscale/ticket"
-	"github.com/mwqueue/mw/internal/placement"
+	"github.com/mwqueue/mw/internal/policy/placement"
+	"github.com/mwqueue/mw/internal/record/ticket"
 	"github.com/mwqueue/mw/task"
 )
 

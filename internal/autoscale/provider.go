@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/autoscale/ticket"
+	"github.com/mwqueue/mw/internal/record/ticket"
 )
 
 // A Provider starts workers. Its methods are not called concurrently.

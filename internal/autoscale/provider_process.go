@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"syscall"
 
-	"github.com/mwqueue/mw/internal/autoscale/ticket"
+	"github.com/mwqueue/mw/internal/record/ticket"
 )
 
 // Processes is the [Provider] that runs one local process per worker. The processes outlive the

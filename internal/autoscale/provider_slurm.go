@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/autoscale/ticket"
+	"github.com/mwqueue/mw/internal/record/ticket"
 	"github.com/mwqueue/mw/task"
 )
 

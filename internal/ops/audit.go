@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/audit"
+	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/task"
 )
 

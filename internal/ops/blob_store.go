@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/blob"
-	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/submit"
 )
 

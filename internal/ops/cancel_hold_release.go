@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/mwqueue/mw/internal/audit"
-	"github.com/mwqueue/mw/internal/bulk"
-	"github.com/mwqueue/mw/internal/retries"
+	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )

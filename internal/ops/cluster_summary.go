@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/blobstore"
-	"github.com/mwqueue/mw/internal/hookhealth"
+	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/record/hookhealth"
 )
 
 // A Summary is a short report on the whole cluster. Its JSON form is the output of "mw status".

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/mwqueue/mw/internal/audit"
+	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/mwqueue/mw/internal/hookhealth"
+	"github.com/mwqueue/mw/internal/record/hookhealth"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )

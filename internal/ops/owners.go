@@ -3,7 +3,7 @@ package ops
 import (
 	"context"
 
-	"github.com/mwqueue/mw/internal/owners"
+	"github.com/mwqueue/mw/internal/record/owners"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mwqueue/mw/internal/audit"
-	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/owners"
+	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/security/audit"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"

@@ -19,9 +19,9 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/audit"
-	"github.com/mwqueue/mw/internal/owners"
-	"github.com/mwqueue/mw/internal/retries"
+	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"

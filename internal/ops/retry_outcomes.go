@@ -7,8 +7,8 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/mwqueue/mw/internal/retries"
-	"github.com/mwqueue/mw/internal/retries/lookup"
+	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"

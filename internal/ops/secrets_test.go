@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/local"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"

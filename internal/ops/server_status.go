@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/fourletter"
+	"github.com/mwqueue/mw/internal/sys/fourletter"
 )
 
 // serverTimeout limits the duration of one four-letter command.

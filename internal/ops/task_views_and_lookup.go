@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/caller"
-	"github.com/mwqueue/mw/internal/webhook/outbox"
+	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/store/outbox"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"

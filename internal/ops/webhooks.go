@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/mwqueue/mw/internal/webhook"
-	"github.com/mwqueue/mw/internal/webhook/outbox"
+	"github.com/mwqueue/mw/internal/record/webhook"
+	"github.com/mwqueue/mw/internal/store/outbox"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )

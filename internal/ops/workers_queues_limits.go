@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/workerhealth"
+	"github.com/mwqueue/mw/internal/record/workerhealth"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )

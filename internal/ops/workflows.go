@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/workflow"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )

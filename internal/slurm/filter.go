@@ -3,7 +3,7 @@ package slurm
 import (
 	"slices"
 
-	"github.com/mwqueue/mw/internal/hostlist"
+	"github.com/mwqueue/mw/internal/syntax/hostlist"
 )
 
 // A Filter selects jobs. An empty list selects everything.

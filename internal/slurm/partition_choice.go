@@ -4,8 +4,8 @@ import (
 	"maps"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/constraint"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/syntax/constraint"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/lazyregexp"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/units"
+	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/syntax/units"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"

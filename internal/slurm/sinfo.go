@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/hostlist"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/syntax/hostlist"
 	"github.com/mwqueue/mw/task"
 )
 

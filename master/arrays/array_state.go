@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/uncharged"
+	"github.com/mwqueue/mw/internal/record/uncharged"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )

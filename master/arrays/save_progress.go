@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/uncharged"
+	"github.com/mwqueue/mw/internal/record/uncharged"
 	"github.com/mwqueue/mw/task/array"
 )
 

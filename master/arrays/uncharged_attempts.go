@@ -3,7 +3,7 @@ package arrays
 import (
 	"encoding/json"
 
-	"github.com/mwqueue/mw/internal/uncharged"
+	"github.com/mwqueue/mw/internal/record/uncharged"
 	"github.com/mwqueue/mw/task/array"
 )
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/uncharged"
+	"github.com/mwqueue/mw/internal/record/uncharged"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )

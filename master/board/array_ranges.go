@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/keylimit"
-	"github.com/mwqueue/mw/internal/lease"
+	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/record/lease"
 	"github.com/mwqueue/mw/master/arrays"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"

@@ -3,7 +3,7 @@ package board
 import (
 	"time"
 
-	"github.com/mwqueue/mw/internal/placement"
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/task"
 )
 

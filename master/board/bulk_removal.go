@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/bulk"
+	"github.com/mwqueue/mw/internal/record/bulk"
 )
 
 // nextRemoval returns the next batch of the oldest removal request that can proceed: a Retire move

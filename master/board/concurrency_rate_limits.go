@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/keylimit"
+	"github.com/mwqueue/mw/internal/record/keylimit"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/bulk"
+	"github.com/mwqueue/mw/internal/record/bulk"
 	"github.com/mwqueue/mw/task"
 )
 

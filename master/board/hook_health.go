@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/mwqueue/mw/internal/bulk"
-	"github.com/mwqueue/mw/internal/hookhealth"
+	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/record/hookhealth"
 	"github.com/mwqueue/mw/task"
 )
 

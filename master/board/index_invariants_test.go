@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/keylimit"
-	"github.com/mwqueue/mw/internal/placement"
+	"github.com/mwqueue/mw/internal/policy/placement"
+	"github.com/mwqueue/mw/internal/record/keylimit"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/keylimit"
+	"github.com/mwqueue/mw/internal/record/keylimit"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/mwqueue/mw/internal/gang"
+	"github.com/mwqueue/mw/internal/record/gang"
 )
 
 // This file implements gang scheduling for multi-node tasks; package gang describes the records.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	limits "github.com/mwqueue/mw/internal/backlog"
-	"github.com/mwqueue/mw/internal/owners"
+	limits "github.com/mwqueue/mw/internal/record/backlog"
+	"github.com/mwqueue/mw/internal/record/owners"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/placement"
+	"github.com/mwqueue/mw/internal/policy/placement"
 )
 
 // A quarantine isolates suspected poison tasks. A unit becomes a suspect once task.SuspectLost

@@ -3,7 +3,7 @@ package board
 import (
 	"time"
 
-	"github.com/mwqueue/mw/internal/hookhealth"
+	"github.com/mwqueue/mw/internal/record/hookhealth"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -3,8 +3,8 @@ package board
 import (
 	"time"
 
-	"github.com/mwqueue/mw/internal/bulk"
-	"github.com/mwqueue/mw/internal/keylimit"
+	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/record/keylimit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )

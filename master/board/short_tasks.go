@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/lease"
+	"github.com/mwqueue/mw/internal/record/lease"
 	"github.com/mwqueue/mw/task"
 )
 

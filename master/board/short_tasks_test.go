@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/lease"
-	"github.com/mwqueue/mw/internal/owners"
+	"github.com/mwqueue/mw/internal/record/lease"
+	"github.com/mwqueue/mw/internal/record/owners"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/workerhealth"
+	"github.com/mwqueue/mw/internal/record/workerhealth"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/gang"
-	"github.com/mwqueue/mw/internal/owners"
+	"github.com/mwqueue/mw/internal/record/gang"
+	"github.com/mwqueue/mw/internal/record/owners"
 	"github.com/mwqueue/mw/master/arrays"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"

@@ -1,6 +1,6 @@
 package board
 
-import "github.com/mwqueue/mw/internal/placement"
+import "github.com/mwqueue/mw/internal/policy/placement"
 
 // A task that waits for other tasks lends its slots; see [task.Registration].Lent. Its process stays in
 // memory, so two rules keep the number of such tasks low:

@@ -1,7 +1,7 @@
 package board
 
 import (
-	"github.com/mwqueue/mw/internal/placement"
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	limits "github.com/mwqueue/mw/internal/backlog"
+	limits "github.com/mwqueue/mw/internal/record/backlog"
 	"github.com/mwqueue/mw/task"
 )
 

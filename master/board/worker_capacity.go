@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/placement"
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/deaths"
+	"github.com/mwqueue/mw/internal/record/deaths"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )

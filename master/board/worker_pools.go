@@ -7,8 +7,8 @@ import (
 	"math/bits"
 	"slices"
 
-	"github.com/mwqueue/mw/internal/constraint"
-	"github.com/mwqueue/mw/internal/placement"
+	"github.com/mwqueue/mw/internal/policy/placement"
+	"github.com/mwqueue/mw/internal/syntax/constraint"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
-	"github.com/mwqueue/mw/internal/workerhealth"
+	"github.com/mwqueue/mw/internal/record/workerhealth"
 	"github.com/mwqueue/mw/task"
 )
 

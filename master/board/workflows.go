@@ -3,7 +3,7 @@ package board
 import (
 	"slices"
 
-	"github.com/mwqueue/mw/internal/bulk"
+	"github.com/mwqueue/mw/internal/record/bulk"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/bulk"
+	"github.com/mwqueue/mw/internal/record/bulk"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 )

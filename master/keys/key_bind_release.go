@@ -14,7 +14,7 @@ import (
 	"fmt"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/jsonfields"
+	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 	"github.com/mwqueue/mw/task"
 )
 

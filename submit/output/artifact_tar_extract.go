@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/filetree"
+	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -13,8 +13,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/mwqueue/mw/internal/payloadlist"
-	"github.com/mwqueue/mw/internal/shellsyntax"
+	"github.com/mwqueue/mw/internal/record/payloadlist"
+	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/cronsyntax"
+	"github.com/mwqueue/mw/internal/syntax/cronsyntax"
 )
 
 func TestAcceptsWhatCronAccepts(t *testing.T) {

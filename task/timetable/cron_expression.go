@@ -22,7 +22,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/cronsyntax"
+	"github.com/mwqueue/mw/internal/syntax/cronsyntax"
 	"github.com/netresearch/go-cron"
 )
 

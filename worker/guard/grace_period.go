@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/proctree"
+	"github.com/mwqueue/mw/internal/sys/proctree"
 )
 
 // stopState is the part of a [child] that decides whether the command ends with its first process.

@@ -3,7 +3,7 @@ package guard
 import (
 	"syscall"
 
-	"github.com/mwqueue/mw/internal/proctree"
+	"github.com/mwqueue/mw/internal/sys/proctree"
 )
 
 // countLeftoversLocked returns the number of processes that the command c, which has exited but is

@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/proctree"
+	"github.com/mwqueue/mw/internal/sys/proctree"
 )
 
 // cleanupLimit is how long a signaled process without a signal handler may outlive the command.

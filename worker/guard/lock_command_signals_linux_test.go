@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/proctree"
+	"github.com/mwqueue/mw/internal/sys/proctree"
 )
 
 func TestLockWaitsWithoutLimitOnlyForHandlers(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/boottime"
-	"github.com/mwqueue/mw/internal/proctree"
+	"github.com/mwqueue/mw/internal/sys/proctree"
 )
 
 const (

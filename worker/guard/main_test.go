@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/mwqueue/mw/internal/testenv"
+	"github.com/mwqueue/mw/internal/testing/testenv"
 )
 
 // testRoles holds the helper processes that the test binary can run as, keyed by the binary's first

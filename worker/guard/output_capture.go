@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/mwqueue/mw/internal/mask"
+	"github.com/mwqueue/mw/internal/syntax/mask"
 )
 
 // tailBytes is the maximum combined size of a command's stdout and stderr tails.

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/procusage"
+	"github.com/mwqueue/mw/internal/sys/procusage"
 )
 
 // Request describes a command to run.

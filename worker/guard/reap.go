@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/procusage"
+	"github.com/mwqueue/mw/internal/sys/procusage"
 )
 
 // reapLoop reaps children as they exit. It returns when the guard is closing and has no children

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/proctree"
+	"github.com/mwqueue/mw/internal/sys/proctree"
 )
 
 // ErrShutdown is the cause that [Command.Wait] returns if a batch system or service manager has signaled

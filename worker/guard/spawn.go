@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/boottime"
-	"github.com/mwqueue/mw/internal/mask"
+	"github.com/mwqueue/mw/internal/syntax/mask"
 )
 
 var errNotAdmitted = errors.New("guard: command not admitted")

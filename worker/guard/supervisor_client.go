@@ -15,8 +15,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/boottime"
-	"github.com/mwqueue/mw/internal/ctxtime"
-	"github.com/mwqueue/mw/internal/procusage"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/procusage"
 )
 
 // minLifetime is the minimum interval between two starts of a guard process.

@@ -11,7 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/boottime"
-	"github.com/mwqueue/mw/internal/rawio"
+	"github.com/mwqueue/mw/internal/sys/rawio"
 )
 
 // responseTimeout is how long a guard may take to read a request or to kill commands. A guard that

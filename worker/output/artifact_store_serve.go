@@ -15,8 +15,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/diskspace"
-	"github.com/mwqueue/mw/internal/filetree"
+	"github.com/mwqueue/mw/internal/sys/diskspace"
+	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
 )

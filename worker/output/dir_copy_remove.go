@@ -9,7 +9,7 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/mwqueue/mw/internal/filetree"
+	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/worker/account"
 )
 

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/diskspace"
+	"github.com/mwqueue/mw/internal/sys/diskspace"
 )
 
 // MakeRoom deletes the oldest output of finished attempts until the store's disk has the given

@@ -12,7 +12,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/internal/diskspace"
+	"github.com/mwqueue/mw/internal/sys/diskspace"
 	"github.com/mwqueue/mw/task"
 )
 

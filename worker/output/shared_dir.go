@@ -15,7 +15,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/mwqueue/mw/internal/restorelog"
+	"github.com/mwqueue/mw/internal/record/restorelog"
 )
 
 // storeFile is the name of the file that holds a directory's ID.

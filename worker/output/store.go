@@ -54,8 +54,8 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
 
-	"github.com/mwqueue/mw/internal/diskspace"
-	"github.com/mwqueue/mw/internal/restorelog"
+	"github.com/mwqueue/mw/internal/record/restorelog"
+	"github.com/mwqueue/mw/internal/sys/diskspace"
 	"github.com/mwqueue/mw/task"
 )
 

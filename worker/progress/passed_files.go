@@ -4,7 +4,7 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/mwqueue/mw/internal/rawio"
+	"github.com/mwqueue/mw/internal/sys/rawio"
 )
 
 // receive reads one datagram. If a file descriptor is attached, receive passes it to the attempt, and

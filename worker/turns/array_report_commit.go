@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/jsonfields"
-	"github.com/mwqueue/mw/internal/uncharged"
+	"github.com/mwqueue/mw/internal/record/uncharged"
+	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/output"

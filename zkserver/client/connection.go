@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/rawio"
+	"github.com/mwqueue/mw/internal/sys/rawio"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/mwqueue/mw/internal/rawio"
+	"github.com/mwqueue/mw/internal/sys/rawio"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 

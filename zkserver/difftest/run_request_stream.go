@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/fourletter"
+	"github.com/mwqueue/mw/internal/sys/fourletter"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mwqueue/mw/internal/aligntick"
+	"github.com/mwqueue/mw/internal/sys/aligntick"
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 	"github.com/mwqueue/mw/zkserver/wal"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/rs/zerolog"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/mwqueue/mw/internal/aligntick"
+	"github.com/mwqueue/mw/internal/sys/aligntick"
 	"github.com/mwqueue/mw/zkserver/ensemble/diskhang"
 	"github.com/mwqueue/mw/zkserver/ensemble/raftlog"
 	"github.com/mwqueue/mw/zkserver/wal"

@@ -9,7 +9,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/mwqueue/mw/internal/aligntick"
+	"github.com/mwqueue/mw/internal/sys/aligntick"
 	"github.com/mwqueue/mw/zkserver/ensemble/commands"
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 	"github.com/mwqueue/mw/zkserver/wal"

@@ -9,7 +9,7 @@ import (
 	"runtime/debug"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/procmetrics"
+	"github.com/mwqueue/mw/internal/sys/procmetrics"
 	"golang.org/x/sys/unix"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/httpguard"
-	"github.com/mwqueue/mw/internal/certexpiry"
-	"github.com/mwqueue/mw/internal/procmetrics"
+	"github.com/mwqueue/mw/internal/security/certexpiry"
+	"github.com/mwqueue/mw/internal/sys/procmetrics"
 	"github.com/mwqueue/mw/metrics"
 )
 

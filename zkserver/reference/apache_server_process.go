@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/fourletter"
+	"github.com/mwqueue/mw/internal/sys/fourletter"
 )
 
 // ServerScript and Shell are the paths of zkServer.sh and zkCli.sh in Debian's package.

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/mwqueue/mw/internal/testenv"
+	"github.com/mwqueue/mw/internal/testing/testenv"
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 

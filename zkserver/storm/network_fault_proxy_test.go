@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 )
 
 // A wire is a simulated one-way network link between two nodes. It can be cut or delayed.

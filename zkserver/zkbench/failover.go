@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/zkserver/client"
 	"github.com/mwqueue/mw/zkserver/wire"
 )

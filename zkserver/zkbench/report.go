@@ -8,7 +8,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/mwqueue/mw/internal/cpusteal"
+	"github.com/mwqueue/mw/internal/sys/cpusteal"
 )
 
 // A Report holds the results of a benchmark. In each slice of per-server values, the first element

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/mwqueue/mw/internal/fourletter"
+	"github.com/mwqueue/mw/internal/sys/fourletter"
 )
 
 // Both groups of settings enable the "mntr" command, which reports snapshot counts. In snapshotsOn,

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/cpusteal"
+	"github.com/mwqueue/mw/internal/sys/cpusteal"
 )
 
 // Config configures a benchmark. The zero value of a field selects its default.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 )
 
 // A Mode selects how a [Proxy] treats connections and their data.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/internal/data/blobstore"
 )
 
 // StoreHealth implements [ops.Blobs].

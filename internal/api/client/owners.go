@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/audit"
-	"github.com/mwqueue/mw/internal/owners"
+	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/security/audit"
 )
 
 // Owners implements [ops.Cluster].

@@ -5,7 +5,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/retries"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/security/auth"
 )
 
 // WhoAmI describes the client's token.

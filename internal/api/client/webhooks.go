@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/webhook/outbox"
+	"github.com/mwqueue/mw/internal/store/outbox"
 	"github.com/mwqueue/mw/task"
 )
 

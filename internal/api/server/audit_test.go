@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/mwqueue/mw/internal/audit"
+	"github.com/mwqueue/mw/internal/security/audit"
 )
 
 func TestAuditLog(t *testing.T) {

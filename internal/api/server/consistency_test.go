@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/zkserver"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/api/webui"
 	"github.com/mwqueue/mw/internal/ops/dashboard"
-	"github.com/mwqueue/mw/internal/webui"
 )
 
 // eventually repeats a request until its response contains a text.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/security/auth"
 )
 
 // createTicket issues a ticket for one download. It does not check the task's owner, because the

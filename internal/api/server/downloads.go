@@ -8,7 +8,7 @@ import (
 	"net/http"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/download"
+	"github.com/mwqueue/mw/internal/data/download"
 	"github.com/mwqueue/mw/submit"
 )
 

@@ -17,8 +17,8 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/client"
-	"github.com/mwqueue/mw/internal/auth"
-	"github.com/mwqueue/mw/internal/testenv"
+	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/testing/testenv"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
 	"github.com/santhosh-tekuri/jsonschema/v6"

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/audit"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/owners"
+	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/task"
 )
 

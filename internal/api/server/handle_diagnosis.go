@@ -9,7 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/doctor"
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/security/auth"
 )
 
 // These lists name the checks of "mw doctor" that the API offers. The remaining checks concern a

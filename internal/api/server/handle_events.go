@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/units"
+	"github.com/mwqueue/mw/internal/syntax/units"
 	"github.com/mwqueue/mw/submit"
 )
 

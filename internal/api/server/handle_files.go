@@ -13,9 +13,9 @@ import (
 	"path"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/download"
-	"github.com/mwqueue/mw/internal/filetree"
+	"github.com/mwqueue/mw/internal/data/download"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/submit"
 )
 

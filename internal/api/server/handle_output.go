@@ -10,7 +10,7 @@ import (
 	"strconv"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/download"
+	"github.com/mwqueue/mw/internal/data/download"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"

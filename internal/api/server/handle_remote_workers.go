@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/download"
+	"github.com/mwqueue/mw/internal/api/remote"
+	"github.com/mwqueue/mw/internal/data/download"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/remote"
 )
 
 func (s *Server) routeRemoteWorkers() {

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/webhook"
-	"github.com/mwqueue/mw/internal/webhook/outbox"
+	"github.com/mwqueue/mw/internal/record/webhook"
+	"github.com/mwqueue/mw/internal/store/outbox"
 	"github.com/mwqueue/mw/task"
 )
 

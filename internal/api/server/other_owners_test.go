@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/retries"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/task"
 )
 

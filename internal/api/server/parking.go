@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mwqueue/mw/internal/auth"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/task"
 )
 

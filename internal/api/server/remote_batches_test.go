@@ -16,8 +16,8 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/lease"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/record/lease"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -3,8 +3,8 @@ package server
 import (
 	"testing"
 
-	"github.com/mwqueue/mw/internal/attempts"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/store/attempts"
 )
 
 func TestLongRemoteMaskingIsRecordedWithoutStore(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 
 	gocmp "github.com/google/go-cmp/cmp"
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/blob"
+	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -16,10 +16,10 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/auth"
-	"github.com/mwqueue/mw/internal/caller"
+	"github.com/mwqueue/mw/internal/api/webui"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/webui"
+	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -8,10 +8,10 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"github.com/mwqueue/mw/internal/blob"
-	"github.com/mwqueue/mw/internal/blob/s3"
-	"github.com/mwqueue/mw/internal/blob/s3/s3test"
-	"github.com/mwqueue/mw/internal/blobstore"
+	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/data/blob/s3"
+	"github.com/mwqueue/mw/internal/data/blob/s3/s3test"
+	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/task"
 )
 

@@ -25,11 +25,11 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/auth"
-	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/api/remote"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/ops/dashboard"
-	"github.com/mwqueue/mw/internal/remote"
+	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/submit"
 	"github.com/rs/zerolog"
 )

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/lazyregexp"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )

@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mwqueue/mw/internal/aligntick"
-	"github.com/mwqueue/mw/internal/rawio"
+	"github.com/mwqueue/mw/internal/sys/aligntick"
+	"github.com/mwqueue/mw/internal/sys/rawio"
 )
 
 // A conn is a connection that has completed the handshake. Each read and write must make progress

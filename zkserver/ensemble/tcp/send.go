@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/aligntick"
-	"github.com/mwqueue/mw/internal/ctxtime"
-	"github.com/mwqueue/mw/internal/rawio"
+	"github.com/mwqueue/mw/internal/sys/aligntick"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/rawio"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 )
 

@@ -10,7 +10,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 )
 

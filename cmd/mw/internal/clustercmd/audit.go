@@ -9,8 +9,8 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/internal/audit"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )

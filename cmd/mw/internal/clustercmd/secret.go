@@ -14,7 +14,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/secret"
+	"github.com/mwqueue/mw/internal/record/secret"
 	"github.com/mwqueue/mw/submit"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"

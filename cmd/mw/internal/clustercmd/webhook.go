@@ -10,8 +10,8 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/webhook"
-	"github.com/mwqueue/mw/internal/webhook/outbox"
+	"github.com/mwqueue/mw/internal/record/webhook"
+	"github.com/mwqueue/mw/internal/store/outbox"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )

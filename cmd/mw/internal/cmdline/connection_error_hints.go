@@ -12,7 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/worker"
 )

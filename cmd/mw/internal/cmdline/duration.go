@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/lazyregexp"
-	"github.com/mwqueue/mw/internal/units"
+	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/syntax/units"
 	"github.com/urfave/cli/v2"
 )
 

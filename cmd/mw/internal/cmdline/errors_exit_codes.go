@@ -14,7 +14,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/worker"
 	"github.com/urfave/cli/v2"

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/internal/parallel"
+	"github.com/mwqueue/mw/internal/policy/parallel"
 	"github.com/urfave/cli/v2"
 )
 

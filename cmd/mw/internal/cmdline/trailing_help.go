@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/lazyregexp"
+	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/urfave/cli/v2"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/lazyregexp"
-	"github.com/mwqueue/mw/internal/parallel"
+	"github.com/mwqueue/mw/internal/policy/parallel"
+	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/urfave/cli/v2"
 )
 

@@ -17,8 +17,8 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api/client"
-	"github.com/mwqueue/mw/internal/auth"
-	"github.com/mwqueue/mw/internal/caller"
+	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/urfave/cli/v2"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/parent"
-	"github.com/mwqueue/mw/internal/parent/children"
+	"github.com/mwqueue/mw/internal/ops/children"
+	"github.com/mwqueue/mw/internal/policy/parent"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )

@@ -12,7 +12,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/mwqueue/mw/internal/textwidth"
+	"github.com/mwqueue/mw/internal/syntax/textwidth"
 	"golang.org/x/term"
 )
 

@@ -21,7 +21,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/server"
-	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/certs"
 	"github.com/rs/zerolog"

@@ -2,7 +2,7 @@ package daemoncmd
 
 import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/internal/container"
+	"github.com/mwqueue/mw/internal/launch/container"
 	"github.com/urfave/cli/v2"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
-	"github.com/mwqueue/mw/internal/webui"
+	"github.com/mwqueue/mw/internal/api/webui"
 	"github.com/mwqueue/mw/local"
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"

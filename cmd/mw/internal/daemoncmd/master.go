@@ -11,7 +11,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/backlog"
+	"github.com/mwqueue/mw/internal/record/backlog"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/task"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
-	"github.com/mwqueue/mw/internal/allocation"
+	"github.com/mwqueue/mw/internal/sys/allocation"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
 	"github.com/urfave/cli/v2"

@@ -18,8 +18,8 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
-	"github.com/mwqueue/mw/internal/dirid"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/sys/dirid"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )

@@ -8,8 +8,8 @@ import (
 	"os/signal"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/internal/srun"
-	"github.com/mwqueue/mw/internal/step"
+	"github.com/mwqueue/mw/internal/launch/srun"
+	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 )
 
 // DuplicateWindow is the period after a signal in which another signal counts as a duplicate.

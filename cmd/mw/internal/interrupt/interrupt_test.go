@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/mwqueue/mw/internal/testenv"
+	"github.com/mwqueue/mw/internal/testing/testenv"
 )
 
 // SIGHUP is relayed, unless the process runs under nohup.

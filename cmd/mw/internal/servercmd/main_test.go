@@ -6,7 +6,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/mwqueue/mw/internal/testenv"
+	"github.com/mwqueue/mw/internal/testing/testenv"
 )
 
 // TestMain disables DNS, so that made-up host names never resolve. Names in /etc/hosts still do.

@@ -12,7 +12,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
-	"github.com/mwqueue/mw/internal/restore"
+	"github.com/mwqueue/mw/internal/data/restore"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/mwqueue/mw/zkserver/apache"
 	"github.com/urfave/cli/v2"

@@ -6,7 +6,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
-	"github.com/mwqueue/mw/internal/restore"
+	"github.com/mwqueue/mw/internal/data/restore"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/urfave/cli/v2"
 )

@@ -17,7 +17,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/fourletter"
+	"github.com/mwqueue/mw/internal/sys/fourletter"
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
 )

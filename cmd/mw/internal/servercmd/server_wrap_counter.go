@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/internal/restore"
-	"github.com/mwqueue/mw/internal/taskcounter"
+	"github.com/mwqueue/mw/internal/data/restore"
+	"github.com/mwqueue/mw/internal/record/taskcounter"
 	"github.com/mwqueue/mw/zkserver/apache"
 	"github.com/urfave/cli/v2"
 )

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/slurm"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"

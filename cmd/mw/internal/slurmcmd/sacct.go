@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
-	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/slurm"
 	"github.com/mwqueue/mw/submit"
 	"github.com/urfave/cli/v2"

@@ -11,10 +11,10 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
-	"github.com/mwqueue/mw/internal/hostlist"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/signals"
+	"github.com/mwqueue/mw/internal/record/signals"
 	"github.com/mwqueue/mw/internal/slurm"
+	"github.com/mwqueue/mw/internal/syntax/hostlist"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/crontab"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/seal"
+	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/syntax/crontab"
 	"github.com/mwqueue/mw/task"
 )
 

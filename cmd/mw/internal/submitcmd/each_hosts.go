@@ -8,8 +8,8 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/internal/constraint"
-	"github.com/mwqueue/mw/internal/parallel"
+	"github.com/mwqueue/mw/internal/policy/parallel"
+	"github.com/mwqueue/mw/internal/syntax/constraint"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )

@@ -18,7 +18,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/parallel"
+	"github.com/mwqueue/mw/internal/policy/parallel"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/values"

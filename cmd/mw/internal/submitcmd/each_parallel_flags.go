@@ -13,7 +13,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/internal/parallel"
+	"github.com/mwqueue/mw/internal/policy/parallel"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )

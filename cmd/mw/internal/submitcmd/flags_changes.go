@@ -2,7 +2,7 @@ package submitcmd
 
 import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/internal/retries"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )

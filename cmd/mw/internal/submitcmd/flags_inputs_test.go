@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mwqueue/mw/internal/blob"
+	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/task"
 )

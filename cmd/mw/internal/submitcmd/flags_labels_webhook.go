@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/internal/webhook"
+	"github.com/mwqueue/mw/internal/record/webhook"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )

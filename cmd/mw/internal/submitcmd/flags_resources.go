@@ -6,8 +6,8 @@ import (
 	"strconv"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/internal/constraint"
-	"github.com/mwqueue/mw/internal/units"
+	"github.com/mwqueue/mw/internal/syntax/constraint"
+	"github.com/mwqueue/mw/internal/syntax/units"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )

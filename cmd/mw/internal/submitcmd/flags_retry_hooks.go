@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/internal/units"
+	"github.com/mwqueue/mw/internal/syntax/units"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )

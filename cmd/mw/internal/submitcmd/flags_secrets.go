@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/internal/secret"
+	"github.com/mwqueue/mw/internal/record/secret"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )

@@ -7,7 +7,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/internal/localzone"
+	"github.com/mwqueue/mw/internal/sys/localzone"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/internal/dirid"
-	"github.com/mwqueue/mw/internal/lazyregexp"
-	"github.com/mwqueue/mw/internal/shellsyntax"
+	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
+	"github.com/mwqueue/mw/internal/sys/dirid"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )

@@ -17,10 +17,10 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	identity "github.com/mwqueue/mw/internal/caller"
-	"github.com/mwqueue/mw/internal/lazyregexp"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/shellsyntax"
+	identity "github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"

@@ -13,7 +13,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/submitcmd"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/retries"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"

@@ -15,7 +15,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/webhook/outbox"
+	"github.com/mwqueue/mw/internal/store/outbox"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"

@@ -6,7 +6,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/webhook"
+	"github.com/mwqueue/mw/internal/record/webhook"
 )
 
 // webhookText describes a task's webhook and its delivery. It omits the URL, which may contain a token.

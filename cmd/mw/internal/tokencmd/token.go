@@ -12,7 +12,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/urfave/cli/v2"
 )
 

@@ -15,10 +15,10 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/internal/auth"
-	"github.com/mwqueue/mw/internal/caller"
+	"github.com/mwqueue/mw/internal/api/webui"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/webui"
+	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/urfave/cli/v2"
 )
 

@@ -1,0 +1,267 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/policy/placement"
+	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/syntax/mask"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// A jobID identifies one attempt. It includes the attempt's number, which a cancelled assignment may lack.
+type jobID struct {
+	task     task.ID // the assignment's name
+	attempt  int
+	fence    int64
+	position int // of an array element; noElement otherwise
+}
+
+const noElement = -1
+
+func (id jobID) String() string {
+	text := string(id.task) + ":" + strconv.Itoa(id.attempt) + ":" + strconv.FormatInt(id.fence, 10)
+	if id.position != noElement {
+		text += ":" + strconv.Itoa(id.position)
+	}
+	return text
+}
+
+func parseJobID(text string) (id jobID, err error) {
+	name, rest, _ := strings.Cut(text, ":")
+	attempt, rest, _ := strings.Cut(rest, ":")
+	fence, position, _ := strings.Cut(rest, ":")
+	id.task, id.position = task.ID(name), noElement
+	id.attempt, _ = strconv.Atoi(attempt)
+	id.fence, _ = strconv.ParseInt(fence, 10, 64)
+	_, ok := id.task.Seq()
+	if !ok {
+		u, isMarker, isUnit := array.ParseUnit(name)
+		id.position, _ = strconv.Atoi(position)
+		ok = isUnit && !isMarker && u.First <= id.position && id.position <= u.Last
+	}
+	if !ok || id.attempt < 1 || id.attempt > task.MaxAttempts || id.String() != text {
+		return id, invalidf("%.80q is not a job ID; use the id of a fetched job", text)
+	}
+	return id, nil
+}
+
+// A job is an assignment of a remote worker, or one element of an assigned range.
+type job struct {
+	jobID
+	assigned  task.Assignment
+	data      []byte           // of the assignment
+	stat      coordinator.Stat // of the assignment
+	cancelled bool             // the assignment is a cancel marker, whose zxid is not the job's fence
+	elements  *elementRange    // nil unless the task is an array; shared by the jobs of one range
+	cancels   *array.Unit      // set if the znode is a request to cancel elements
+	uncharged int              // an element's earlier attempts that used up no retry
+
+	// These fields are set by Worker.load.
+	loaded  bool
+	owner   string // the verified owner, if the task has secrets
+	spec    task.Spec
+	fault   error     // why the task cannot run
+	expires time.Time // in server time; zero if the task does not expire
+	secrets map[string]string
+
+	after []api.DependencyResult // set by Worker.loadInputs
+	ended *api.EndedTask         // set by Worker.loadInputs
+}
+
+// newMask returns a masker for the job's secrets. The job does not keep it, because a masker can take
+// a hundred times the memory of its secrets, and one request can load thousands of jobs.
+func (j *job) newMask() *mask.Masker { return mask.New(slices.Collect(maps.Values(j.secrets))) }
+
+// size returns the approximate bytes that the job adds to a response.
+func (j *job) size() int {
+	n := len(j.spec.Payload)
+	if j.ended != nil {
+		n += len(j.ended.Payload) + len(j.ended.Stderr)
+	}
+	for _, variables := range []map[string]string{j.spec.Env, j.secrets} {
+		for name, value := range variables {
+			n += len(name) + len(value)
+		}
+	}
+	for _, r := range j.after {
+		n += resultSize(r)
+	}
+	return n
+}
+
+// startsOnDelivery reports whether the job counts as started when the worker receives it.
+func (j *job) startsOnDelivery() bool {
+	return j.assigned.Marked() || j.spec.AtMostOnce || j.spec.Timeout > 0
+}
+
+func (w *Worker) path(j *job) string {
+	if j.cancelled {
+		return task.CancelPath(w.instance, j.task)
+	}
+	return task.AssignmentPath(w.instance, j.task)
+}
+
+// readJobs reads assignments. It returns nil in place of each missing assignment.
+func (w *Worker) readJobs(ctx context.Context, names []string) ([]*job, error) {
+	paths, jobs := make([]string, len(names)), make([]*job, len(names))
+	for i, name := range names {
+		paths[i] = task.AssignmentPath(w.instance, task.ID(name))
+	}
+	for i, got := range w.s.GetEach(ctx, paths) {
+		if errors.Is(got.Err, coordinator.ErrNoNode) {
+			continue
+		}
+		if got.Err != nil {
+			return nil, got.Err
+		}
+		name, cancelled := task.CutCancel(names[i])
+		a := task.ParseAssignment(got.Bytes)
+		jobs[i] = &job{jobID: jobID{task.ID(name), a.Attempt, got.Stat.Czxid, noElement}, assigned: a, data: got.Bytes, stat: got.Stat, cancelled: cancelled}
+		if u, _, ok := array.ParseUnit(name); ok && cancelled {
+			jobs[i].cancels = &u
+		} else if ok && u.Len() <= array.MaxUnit {
+			jobs[i].elements = newElementRange(u, array.ParseAssignment(got.Bytes).Owed, got.Stat.Version)
+		}
+	}
+	return jobs, nil
+}
+
+// readJobsOrMarkers is like readJobs, but also finds the tasks whose assignments a cancellation has renamed.
+func (w *Worker) readJobsOrMarkers(ctx context.Context, names []string) ([]*job, error) {
+	jobs, err := w.readJobs(ctx, names)
+	var missing []int
+	var renamed []string
+	for i, j := range jobs {
+		if _, isTask := task.ID(names[i]).Seq(); j == nil && isTask {
+			missing, renamed = append(missing, i), append(renamed, names[i]+task.CancelSuffix)
+		}
+	}
+	if len(missing) == 0 {
+		return jobs, err
+	}
+	markers, err := w.readJobs(ctx, renamed)
+	for k, j := range markers {
+		jobs[missing[k]] = j
+	}
+	return jobs, err
+}
+
+// listJobs returns all of the worker's assignments, oldest first.
+func (w *Worker) listJobs(ctx context.Context) ([]*job, error) {
+	names, _, err := w.s.Children(ctx, task.AssignmentsPath(w.instance))
+	if err != nil {
+		return nil, expiredIfMissing(err)
+	}
+	jobs, err := w.readJobsOrMarkers(ctx, names)
+	if err != nil {
+		return nil, err
+	}
+	jobs = slices.DeleteFunc(jobs, func(j *job) bool { return j == nil })
+	slices.SortFunc(jobs, func(a, b *job) int { return cmp.Or(cmp.Compare(a.fence, b.fence), task.CompareIDs(a.task, b.task)) })
+	return w.applyCancellations(ctx, jobs)
+}
+
+// findJobs loads the jobs with the given IDs. It returns nil in place of each stale or repeated job.
+func (w *Worker) findJobs(ctx context.Context, texts []string) (_ []*job, err error) {
+	ids, index := make([]jobID, len(texts)), make(map[task.ID]int)
+	var names []string
+	for i, text := range texts {
+		if ids[i], err = parseJobID(text); err != nil {
+			return nil, err
+		}
+		if _, listed := index[ids[i].task]; !listed {
+			index[ids[i].task], names = len(names), append(names, string(ids[i].task))
+		}
+	}
+	assignments, err := w.readJobsOrMarkers(ctx, names)
+	if err != nil {
+		return nil, err
+	}
+	jobs, found := make([]*job, len(ids)), make(map[jobID]bool, len(ids))
+	for i, id := range ids {
+		j, key := assignments[index[id.task]], jobID{task: id.task, position: id.position}
+		if j == nil || !j.matches(id) || found[key] {
+			continue
+		}
+		if found[key] = true; j.elements == nil {
+			j.jobID = id
+		}
+		if err := w.load(ctx, j); err != nil {
+			return nil, err
+		}
+		if jobs[i] = j; j.elements != nil {
+			jobs[i] = j.element(id.position)
+		}
+	}
+	return jobs, nil
+}
+
+// matches reports whether the ID was issued for this assignment, and has not been reported.
+func (j *job) matches(id jobID) bool {
+	if r := j.elements; r != nil {
+		return j.task == id.task && j.fence == id.fence && r.isOpen(id.position) && r.at(id.position).letter.Charged()+1 == id.attempt
+	}
+	return j.task == id.task && id.position == noElement && (j.cancelled || j.fence == id.fence) && (j.assigned.Attempt == 0 || j.assigned.Attempt == id.attempt)
+}
+
+// load reads a job's spec and secrets, unless they are loaded. A typical job needs no read.
+func (w *Worker) load(ctx context.Context, j *job) error {
+	if j.loaded {
+		return nil
+	}
+	if j.loaded = true; j.assigned.Spec != "" {
+		j.spec, j.fault = attempts.ParseSpec([]byte(j.assigned.Spec), j.elements != nil, capabilities)
+	}
+	if j.assigned.Spec == "" || j.spec.Expire > 0 {
+		data, stat, err := w.s.Get(ctx, task.Path(j.id()))
+		if errors.Is(err, coordinator.ErrNoNode) {
+			j.fault = errors.New("the task was deleted")
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if j.spec, j.fault = attempts.ParseSpec(data, j.elements != nil, capabilities); j.spec.Expire > 0 {
+			j.expires = j.spec.Expires(stat.Ctime)
+		}
+	}
+	if j.attempt == 0 && j.elements == nil { // The assignment was created by hand.
+		names, _, err := w.s.Children(ctx, task.Path(j.task))
+		if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+			return err
+		}
+		j.attempt = 1 + task.LastAttempt(names)
+	}
+	if j.fault == nil && !slices.Contains(w.registration.Handlers, j.spec.Handler) {
+		j.fault = fmt.Errorf("this worker has no handler %q", j.spec.Handler)
+	}
+	// The master assigns no such task, but an assignment can be created by hand.
+	if j.fault == nil && (!w.registration.Serves(j.spec.QueueName()) || !placement.ServesOwner(&w.registration, j.spec.Owner)) && !w.caller.Scope.IsZero() {
+		j.fault = errors.New("the task is outside the scope of the worker's token")
+	}
+	if j.fault != nil || len(j.spec.Secrets) == 0 {
+		return nil
+	}
+	owner, err := attempts.VerifyOwner(ctx, w.s, &w.sealKey, j.spec)
+	if err == nil {
+		j.owner = owner
+		j.secrets, err = attempts.ReadSecrets(ctx, w.s, owner, j.spec)
+	}
+	if _, refused := errors.AsType[attempts.Refusal](err); refused {
+		j.fault = err
+		return nil
+	}
+	return err
+}

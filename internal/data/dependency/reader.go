@@ -1,0 +1,195 @@
+// Package dependency reads the results of a task's dependencies, for native and remote workers. A
+// result can be in ZooKeeper, in the history, in the blob store or on a worker, and it can come from
+// a retry of the dependency. A result that should exist and does not is a [MissingError].
+package dependency
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// A MissingError reports that the result of a dependency is not available. The dependent task
+// fails instead of running without its input.
+type MissingError string
+
+func (e MissingError) Error() string {
+	return string(e) + "; run the dependency again, and submit this task after it"
+}
+
+// IsPermanent reports whether an input that failed to load with this error will never load.
+func IsPermanent(err error) bool {
+	_, missing := errors.AsType[MissingError](err)
+	return missing || slices.ContainsFunc(
+		[]error{blob.ErrNotFound, blob.ErrMismatch, blob.ErrMalformed, blobstore.ErrNoStore},
+		func(permanent error) bool { return errors.Is(err, permanent) })
+}
+
+// A TaskReader is the part of a session that reads the znodes of tasks.
+type TaskReader interface {
+	Get(ctx context.Context, path string) ([]byte, coordinator.Stat, error)
+	Children(ctx context.Context, path string) ([]string, coordinator.Stat, error)
+}
+
+// A BlobReader is a [blobstore.Client] or a [blobstore.ReadBreaker].
+type BlobReader interface {
+	NewElementReader(store blob.Store, namespace string, last int) *blobstore.ElementReader
+	Settings(context.Context) (blobstore.Settings, error)
+	Store(patience time.Duration) blob.Store
+}
+
+// A Reader reads results. It retries temporary errors until the context is done or the session is lost.
+type Reader struct {
+	Tasks    TaskReader
+	Session  *coordinator.Session
+	Retries  *lookup.Finder
+	Servers  []string // the addresses of ZooKeeper
+	Blobs    BlobReader
+	Patience time.Duration // how long to wait for an unavailable blob store
+	Tree     string        // see [attempts.TreeID]
+
+	numbers *array.Range // the element numbers that [Reader.Counterparts] reads
+}
+
+// needsSuccess reports whether a dependency must succeed. Such a dependency is also met by its retries.
+func needsSuccess(a task.After) bool { return a.If == "" || a.If == task.IfDone }
+
+// Resolve returns the ID and the last attempt of a dependency, or of the retry that succeeded in its
+// place. For an array whose elements must be read, it returns only the ID. For a dependency that may
+// be missing and is, it returns neither.
+func (d Reader) Resolve(ctx context.Context, a task.After) (task.ID, *task.Attempt, error) {
+	id := a.Task
+	last, found, err := lastAttempt(ctx, d.Tasks, id)
+	if err == nil && found && needsSuccess(a) && last.Outcome != task.OutcomeDone {
+		var o retries.Outcome
+		err = attempts.RetryTemporary(ctx, func() (err error) {
+			o, err = d.Retries.Outcome(ctx, d.Session, id, lookup.Everything)
+			return err
+		})
+		switch {
+		case errors.Is(err, lookup.ErrNoTask):
+			found, err = false, nil
+		case err != nil:
+		case o.Failed(): // the master has seen a successful retry, which was deleted since
+			return "", nil, MissingError(fmt.Sprintf("the result of %s is missing: its state is %s, and it has no successful retry", id, o.Status))
+		case o.IsArray && o.Elements != nil:
+			return id, nil, nil
+		case o.Decider != id:
+			id = o.Decider
+			last, found, err = lastAttempt(ctx, d.Tasks, id)
+		}
+	}
+	switch {
+	case err != nil:
+		return "", nil, err
+	case !found && a.If == task.IfAny: // this condition accepts a dependency that does not exist
+		return "", nil, nil
+	case !found:
+		return "", nil, MissingError(fmt.Sprintf("the result of %s is missing: the task was deleted or has left the history", id))
+	case len(last.Elements) > 0 && !last.isArchived:
+		return id, nil, nil
+	case len(last.Elements) > 0:
+		if c := array.ParseCounts(last.Elements); c.Done+c.Failed+c.TimedOut > 0 {
+			return "", nil, errElementsGone(id)
+		}
+	}
+	return id, &last.Attempt, nil
+}
+
+// A finalAttempt is the last attempt of a finished task. It is empty if the task never ran.
+type finalAttempt struct {
+	task.Attempt
+	isArchived bool // the task is in the history
+}
+
+// lastAttempt reads the last attempt of a finished task, from the task's znodes or else from the
+// task history.
+func lastAttempt(ctx context.Context, s TaskReader, id task.ID) (last finalAttempt, found bool, err error) {
+	err = attempts.RetryTemporary(ctx, func() (err error) {
+		last, found, err = tryLastAttempt(ctx, s, id)
+		return err
+	})
+	return last, found, err
+}
+
+func tryLastAttempt(ctx context.Context, s TaskReader, id task.ID) (last finalAttempt, found bool, err error) {
+	names, _, err := s.Children(ctx, task.Path(id))
+	if n := task.LastAttempt(names); err == nil && n > 0 {
+		var data []byte
+		if data, _, err = s.Get(ctx, task.AttemptPath(id, n)); err == nil {
+			return finalAttempt{Attempt: task.ParseAttempt(data)}, true, nil
+		}
+	}
+	if err == nil || !errors.Is(err, coordinator.ErrNoNode) {
+		return last, err == nil, err
+	}
+	seq, _ := id.Seq()
+	block := task.HistoryOf(seq)
+	data, _, err := s.Get(ctx, task.HistoryBlockPath(block))
+	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+		return last, false, err
+	}
+	f, found := task.ParseHistory(block, data).Find(seq)
+	return finalAttempt{f.Last, true}, found, nil
+}
+
+// LoadResult returns an attempt's result, which may be in the blob store.
+func (d Reader) LoadResult(ctx context.Context, name task.ID, r task.Attempt) ([]byte, error) {
+	var err error
+	if r.ResultBytes > 0 {
+		err = d.CheckUploaded(ctx, r, r.Artifacts.Result)
+	}
+	if err == nil {
+		r, err = blobstore.LoadResult(ctx, d.Blobs.Store(d.Patience), r)
+	}
+	switch {
+	case IsPermanent(err):
+		return nil, MissingError(fmt.Sprintf("the result of %s is missing: %v", name, err))
+	case err == nil && r.ResultBytes > 0:
+		return nil, MissingError(fmt.Sprintf("the result of %s is missing: it had %d bytes, and the history keeps only short results", name, r.ResultBytes))
+	}
+	return r.Result, err
+}
+
+// ReadSpec reads a task's spec from /tasks or the history. A missing task has the zero spec.
+func (d Reader) ReadSpec(ctx context.Context, id task.ID) (task.Spec, error) {
+	data, found, err := d.get(ctx, task.Path(id))
+	if found || err != nil {
+		spec, _ := task.ParseSpec(data) // an invalid spec has no name
+		return spec, err
+	}
+	seq, _ := id.Seq()
+	data, _, err = d.get(ctx, task.HistoryBlockPath(task.HistoryOf(seq)))
+	f, _ := task.ParseHistory(task.HistoryOf(seq), data).Find(seq)
+	spec, _ := f.Known()
+	return spec, err
+}
+
+// get reads a znode. It retries temporary errors until ctx is done.
+func (d Reader) get(ctx context.Context, path string) (data []byte, found bool, err error) {
+	err = attempts.RetryTemporary(ctx, func() (err error) {
+		data, _, err = d.Tasks.Get(ctx, path)
+		return err
+	})
+	if errors.Is(err, coordinator.ErrNoNode) {
+		return nil, false, nil
+	}
+	return data, err == nil, err
+}
+
+// LastAttempt reads the last attempt of a finished task. The attempt is empty if the task never ran.
+func LastAttempt(ctx context.Context, s TaskReader, id task.ID) (_ task.Attempt, found bool, err error) {
+	last, found, err := lastAttempt(ctx, s, id)
+	return last.Attempt, found, err
+}

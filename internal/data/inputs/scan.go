@@ -1,0 +1,239 @@
+// Package inputs converts local files to the manifests and blobs of a task's inputs. It reads and
+// hashes the files; package ops uploads them.
+//
+//	s := inputs.Scanner{}
+//	err := s.Add(ctx, "src")
+//	set, err := s.Finish()
+package inputs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/sys/filetree"
+)
+
+// A Set is one input of a task: a single blob, or a manifest and its files.
+type Set struct {
+	Root       Blob
+	IsManifest bool
+	Files      []Blob   // without duplicates
+	Digest     blob.Ref // see [blob.Manifest.Digest]
+}
+
+// A Blob is content that may have to be uploaded.
+type Blob struct {
+	Ref    blob.Ref
+	Name   string // for error messages
+	Source blob.Source
+}
+
+// A Scanner builds a manifest from local paths. It hashes each file once, even across manifests.
+// The zero value is ready to use.
+type Scanner struct {
+	// Hashed, if not nil, is called with the number of bytes after each read.
+	Hashed func(n int)
+
+	// Warn, if not nil, is called for each entry that will not work on a worker.
+	Warn func(text string)
+
+	entries []blob.Entry
+	sources map[blob.Ref]string            // local paths
+	hashes  map[string]blob.Ref            // by local path
+	added   map[[2]string]bool             // the groups and paths that have been added
+	links   map[string]*filetree.HardLinks // by group
+}
+
+// Destination returns the path of an input in the scratch directory. A path below the current
+// directory is kept. Any other path is reduced to its base name.
+func Destination(local string) (string, error) {
+	if filepath.IsLocal(local) {
+		return path.Clean(local), nil
+	}
+	abs, err := filepath.Abs(local)
+	if err == nil && abs == "/" {
+		err = errors.New("the root directory cannot be an input")
+	}
+	return path.Base(abs), err
+}
+
+// Add adds a file or a directory. If the path itself is a symbolic link, Add follows it.
+func (s *Scanner) Add(ctx context.Context, local string) error { return s.add(ctx, ".", local) }
+
+// AddForElement is like [Scanner.Add], for a path that only some elements of an array receive.
+func (s *Scanner) AddForElement(ctx context.Context, local string) error {
+	return s.add(ctx, blobstore.ElementGroup(local), local)
+}
+
+func (s *Scanner) add(ctx context.Context, group, local string) error {
+	if s.added == nil {
+		s.added, s.sources = map[[2]string]bool{}, map[blob.Ref]string{}
+		s.links = map[string]*filetree.HardLinks{}
+	}
+	if s.added[[2]string{group, local}] {
+		return nil
+	}
+	s.added[[2]string{group, local}] = true
+	info, err := os.Stat(local)
+	if err != nil {
+		return err
+	}
+	if !info.IsDir() && !info.Mode().IsRegular() {
+		return fmt.Errorf("%s is neither a regular file nor a directory", local)
+	}
+	name, err := Destination(local)
+	if err != nil {
+		return err
+	}
+	if s.links[group] == nil {
+		s.links[group] = new(filetree.HardLinks)
+	}
+	w := walk{s, group, new(ignoreRules)}
+	if err := w.append(".", blob.Entry{Perm: 0o755}); err != nil {
+		return err
+	}
+	for dir, rest := ".", name; name != "."; { // visits the parents
+		if info.IsDir() {
+			if err := w.rules.load(dir, dir); err != nil {
+				return err
+			}
+			w.rules.includeSubdirectories(dir) // a path that the user names is always uploaded
+		}
+		element, after, more := strings.Cut(rest, "/")
+		if dir, rest = path.Join(dir, element), after; !more {
+			break
+		}
+		if err := w.append(dir, blob.Entry{Perm: 0o755}); err != nil {
+			return err
+		}
+	}
+	return w.visit(ctx, local, name, info)
+}
+
+// A walk adds entries to one top-level directory of the manifest, or to its root.
+type walk struct {
+	*Scanner
+	group string
+	rules *ignoreRules
+}
+
+func (w walk) append(name string, e blob.Entry) error {
+	if e.Path = blob.Name(path.Join(w.group, name)); e.Path == "." {
+		return nil
+	}
+	if w.entries = append(w.entries, e); len(w.entries) > 2*blob.MaxEntries {
+		return w.compact()
+	}
+	return nil
+}
+
+// compact merges duplicate entries and checks the limit.
+func (s *Scanner) compact() (err error) {
+	if s.entries, err = blob.NewManifest(s.entries); err == nil && len(s.entries) > blob.MaxEntries {
+		err = errTooMany
+	}
+	return err
+}
+
+var errTooMany = fmt.Errorf("the inputs have more than %d files and directories; list the unneeded ones in %s, or pack them into an archive", blob.MaxEntries, ignoreFile)
+
+func (w walk) visit(ctx context.Context, local, name string, info fs.FileInfo) (err error) {
+	e := blob.NewEntry(name, info)
+	switch {
+	case info.IsDir():
+		return w.visitDir(ctx, local, name, e)
+	case info.Mode().IsRegular():
+		e.HardLink = blob.Name(w.links[w.group].Add(path.Join(w.group, name), info))
+		e.Blob, err = w.hash(ctx, local)
+	case info.Mode().Type() == fs.ModeSymlink:
+		var target string
+		if target, err = os.Readlink(local); path.IsAbs(target) || !filepath.IsLocal(path.Join(path.Dir(name), target)) {
+			w.warnf("%s is a symbolic link to %s, which is not uploaded", local, target)
+		}
+		e.Link = blob.Name(target)
+	default:
+		w.warnf("%s is skipped, because it is not a regular file", local)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return w.append(name, e)
+}
+
+func (w walk) visitDir(ctx context.Context, local, name string, e blob.Entry) error {
+	children, err := os.ReadDir(local)
+	if err == nil {
+		err = w.rules.load(local, name)
+	}
+	if err == nil {
+		err = w.append(name, e)
+	}
+	for _, child := range children {
+		childName := path.Join(name, child.Name())
+		if err != nil || w.rules.excludes(childName, child.IsDir()) {
+			continue
+		}
+		var info fs.FileInfo
+		if info, err = child.Info(); err == nil {
+			err = w.visit(ctx, local+"/"+child.Name(), childName, info)
+		}
+	}
+	return err
+}
+
+func (s *Scanner) warnf(format string, args ...any) {
+	if s.Warn != nil {
+		s.Warn(fmt.Sprintf(format, args...))
+	}
+}
+
+func (s *Scanner) hash(ctx context.Context, local string) (blob.Ref, error) {
+	ref, known := s.hashes[local]
+	if !known {
+		f, err := os.Open(local)
+		if err != nil {
+			return "", err
+		}
+		defer f.Close()
+		if ref, err = blob.Hash(&blob.CountingReader{Context: ctx, Reader: f, Count: s.Hashed}); err != nil {
+			return "", err
+		}
+		if s.hashes == nil {
+			s.hashes = map[string]blob.Ref{}
+		}
+		s.hashes[local] = ref
+	}
+	s.sources[ref] = local
+	return ref, nil
+}
+
+// Finish returns the manifest of the paths that have been added, and starts a new manifest.
+func (s *Scanner) Finish() (Set, error) {
+	defer func() { s.entries, s.sources, s.added, s.links = nil, nil, nil, nil }()
+	if err := s.compact(); err != nil {
+		return Set{}, err
+	}
+	data := blob.Manifest(s.entries).Encode()
+	if len(data) > blob.MaxManifestBytes {
+		return Set{}, errTooMany
+	}
+	set := Set{Root: Blob{blob.Sum(data), "the list of inputs", blob.Bytes(data)}, IsManifest: true}
+	set.Digest = blob.Manifest(s.entries).Digest()
+	for _, e := range s.entries {
+		if local, ok := s.sources[e.Blob]; ok {
+			delete(s.sources, e.Blob)
+			set.Files = append(set.Files, Blob{e.Blob, local, func() (io.ReadCloser, error) { return os.Open(local) }})
+		}
+	}
+	return set, nil
+}

@@ -1,0 +1,206 @@
+// Package restore edits the task queues in a znode tree while no server is running. It advances
+// their task counters, so that IDs that were issued after a backup are not issued again. It also
+// pauses their queues, and records the restore.
+package restore
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/record/restorelog"
+	"github.com/mwqueue/mw/internal/record/taskcounter"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/zkserver/tree"
+)
+
+// MaxSkip is the most task numbers that a restore skips. It keeps restored tasks well within 2³¹
+// numbers of new tasks; see [task.Seq.Compare].
+const MaxSkip = 1 << 29
+
+// DefaultSkip returns how many task numbers to skip when data of the given age is restored:
+// 10,000,000 plus 1,000 per second. Because the result grows with time, a second restore of the same
+// backup also skips the numbers that were issued after the first restore.
+func DefaultSkip(age time.Duration) int {
+	return int(min(10_000_000+1000*int64(max(age, 0)/time.Second), MaxSkip))
+}
+
+// An Editor changes a copy of a tree.
+type Editor struct {
+	original *tree.Tree
+	zxid     int64
+	clusters []*Cluster
+	changed  map[string]tree.Record // new and replaced znodes, by path
+}
+
+// A Cluster is one task queue in the tree. Several clusters can share a tree through chroots.
+type Cluster struct {
+	Tasks string   // the path of its /tasks znode
+	Next  task.Seq // the number of its next task
+
+	root  string // the chroot; "" if there is none
+	tasks tree.Record
+	names []string // the children of /tasks
+}
+
+// NewEditor finds the clusters in a tree whose last transaction has the given zxid.
+func NewEditor(t *tree.Tree, zxid int64) *Editor {
+	e := &Editor{original: t, zxid: zxid, changed: make(map[string]tree.Record)}
+	byPath := make(map[string]*Cluster)
+	for r := range t.Records() {
+		if root, ok := strings.CutSuffix(r.Path, task.TasksPath); ok {
+			byPath[r.Path] = &Cluster{Tasks: r.Path, Next: task.Seq(r.Creates), root: root, tasks: r}
+		}
+	}
+	for r := range t.Records() {
+		dir, name := path.Split(r.Path)
+		if _, isTask := task.ParseSeq(name); isTask {
+			if c := byPath[strings.TrimSuffix(dir, "/")]; c != nil {
+				c.names = append(c.names, name)
+			}
+		}
+	}
+	for _, p := range slices.Sorted(maps.Keys(byPath)) {
+		if c := byPath[p]; len(c.names) > 0 || e.exists(c.root+task.AssignPath) {
+			e.clusters = append(e.clusters, c)
+		}
+	}
+	return e
+}
+
+func (e *Editor) exists(path string) bool {
+	_, err := e.original.Exists(path)
+	return err == nil
+}
+
+// Clusters returns the clusters, ordered by path.
+func (e *Editor) Clusters() []*Cluster { return e.clusters }
+
+// Skip advances a cluster's task counter by n numbers.
+func (e *Editor) Skip(c *Cluster, n uint32) {
+	if n == 0 {
+		return
+	}
+	c.Next += task.Seq(n)
+	c.tasks.Creates = int32(c.Next)
+	// The record supplies the counter's highest bit. It may advance only if no task lacks its key's znode.
+	if keyed := task.ParseKeyed(c.tasks.Data); keyed.All(c.tasks.Version) || len(c.names) == 0 {
+		keyed.Below = c.Next
+		c.tasks.Data = keyed.Encode()
+	}
+	e.changed[c.Tasks] = c.tasks
+}
+
+// Wrap moves a cluster's task counter past the number at which Apache ZooKeeper stops counting. It
+// returns false and changes nothing if the counter is far from that number.
+func (e *Editor) Wrap(c *Cluster) bool {
+	if c.Next < taskcounter.Earliest || c.Next >= taskcounter.Wrapped {
+		return false
+	}
+	to := task.Seq(taskcounter.Wrapped)
+	if c.Next == taskcounter.Wrapped-1 {
+		// A stuck server issues negative numbers to pipelined requests, without storing the counter.
+		to += task.Seq(DefaultSkip(0))
+	}
+	e.Skip(c, uint32(to-c.Next))
+	return true
+}
+
+// Pause pauses the default queue and every queue that has settings, unfinished tasks or a schedule.
+// It returns the names of the queues that were not paused before.
+func (e *Editor) Pause(c *Cluster) (paused []string, err error) {
+	var parent tree.Record
+	settings := make(map[string]tree.Record)
+	inUse := map[string]bool{task.DefaultQueue: true}
+	for r := range e.original.Records() {
+		switch dir, name := path.Dir(r.Path), path.Base(r.Path); {
+		case r.Path == c.root+task.QueuesPath:
+			parent = r
+		case dir == c.root+task.QueuesPath:
+			settings[name], inUse[name] = r, true
+		case dir == c.Tasks && !e.exists(r.Path+"/"+task.StatusName):
+			spec, _ := task.ParseSpec(r.Data) // an invalid spec never runs
+			inUse[spec.QueueName()] = true
+		case dir == c.root+task.SchedulesPath:
+			var schedule struct{ Spec struct{ Queue string } }
+			_ = json.Unmarshal(r.Data, &schedule) // a plain-text spec uses the default queue
+			inUse[schedule.Spec.Queue] = true
+		}
+	}
+	if parent.Path == "" {
+		return nil, fmt.Errorf("cannot pause the queues of %s: no master that supports pausing has run there; stop the masters instead", c.Tasks)
+	}
+	now := time.Now().UnixMilli()
+	for _, name := range slices.Sorted(maps.Keys(inUse)) {
+		r, exists := settings[name]
+		q := task.ParseQueue(r.Data)
+		if q.Paused || task.CheckQueue(name) != nil {
+			continue
+		}
+		if exists {
+			r.Version++
+		} else {
+			r = tree.Record{Path: parent.Path + "/" + name, ACL: childACL(parent.ACL), Czxid: e.zxid, Pzxid: e.zxid, Ctime: now}
+			parent.Creates, parent.Pzxid = parent.Creates+1, e.zxid
+		}
+		q.Paused = true
+		r.Data, r.Mzxid, r.Mtime = q.Update(r.Data), e.zxid, now
+		e.changed[r.Path], e.changed[parent.Path] = r, parent
+		paused = append(paused, name)
+	}
+	return paused, nil
+}
+
+// childACL returns the ACL for a queue's settings, given the ACL of /queues. Identities that may
+// create settings may also change them.
+func childACL(parent []tree.ACL) []tree.ACL {
+	acl := slices.Clone(parent)
+	for i := range acl {
+		if acl[i].Perms&tree.PermCreate != 0 {
+			acl[i].Perms |= tree.PermWrite
+		}
+	}
+	return acl
+}
+
+// MarkRestored adds a restore to a cluster's [restorelog.Log]. The cluster then deletes no blobs until
+// an operator hands the store over. MarkRestored reports whether the cluster has a blob store.
+func (e *Editor) MarkRestored(c *Cluster) (hasStore bool) {
+	for r := range e.original.Records() {
+		switch r.Path {
+		case c.root + blobstore.Path:
+			var settings blobstore.Settings
+			hasStore = json.Unmarshal(r.Data, &settings) == nil && settings.URL != ""
+		case c.root + restorelog.Path:
+			r.Version++
+			r.Data, r.Mzxid, r.Mtime = restorelog.Append(r.Data, rand.Text()), e.zxid, time.Now().UnixMilli()
+			e.changed[r.Path] = r
+		}
+	}
+	return hasStore
+}
+
+// Tree returns the edited tree. It returns the original tree if nothing was changed.
+func (e *Editor) Tree() (*tree.Tree, error) {
+	if len(e.changed) == 0 {
+		return e.original, nil
+	}
+	return tree.Load(e.zxid, func(yield func(tree.Record) bool) {
+		for r := range e.original.Records() {
+			if _, replaced := e.changed[r.Path]; !replaced && !yield(r) {
+				return
+			}
+		}
+		for _, r := range e.changed {
+			if !yield(r) {
+				return
+			}
+		}
+	})
+}

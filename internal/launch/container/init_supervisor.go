@@ -1,0 +1,101 @@
+package container
+
+import (
+	"os"
+	"syscall"
+	"time"
+
+	"github.com/mwqueue/mw/internal/sys/proctree"
+)
+
+// A supervisor is init's handle for the running command.
+type supervisor struct {
+	pid         int
+	grace       time.Duration
+	onTerminate func() // called before SIGTERM is forwarded
+
+	terminated, killed bool
+	found              []proctree.Process // the processes that have received SIGTERM
+}
+
+// An exit is the result of wait4.
+type exit struct {
+	status syscall.WaitStatus
+	used   syscall.Rusage
+	err    error
+}
+
+// signalLag is how much later than the command init may receive a SIGTERM that was sent to both.
+const signalLag = time.Second
+
+// wait forwards signals until the command's first process has exited. After SIGTERM, it also waits for
+// the other processes, at most for the grace period.
+func (s *supervisor) wait(signals <-chan os.Signal) (e exit) {
+	exited := make(chan exit, 1)
+	go reapChildren(s.pid, exited)
+	var exitedAt time.Time
+	var poll <-chan time.Time
+	for {
+		select {
+		case sig := <-signals:
+			s.forward(sig.(syscall.Signal), exitedAt.IsZero())
+		case e = <-exited:
+			exitedAt = time.Now()
+		case <-poll:
+		}
+		if exitedAt.IsZero() {
+			continue
+		}
+		var limit time.Duration
+		if s.terminated {
+			limit = s.grace
+		} else if e.status.Signal() == syscall.SIGTERM {
+			limit = signalLag
+		}
+		if s.killed || time.Since(exitedAt) >= limit || !s.hasProcesses() {
+			return e
+		}
+		poll = time.After(proctree.PollInterval)
+	}
+}
+
+// reapChildren reaps the command and all orphans, and sends the command's exit.
+func reapChildren(command int, exited chan<- exit) {
+	for {
+		var e exit
+		var pid int
+		if pid, e.err = syscall.Wait4(-1, &e.status, 0, &e.used); e.err == syscall.EINTR {
+			continue
+		}
+		if exited != nil && (pid == command || e.err != nil) {
+			exited <- e
+			exited = nil
+		}
+		if e.err != nil {
+			return
+		}
+	}
+}
+
+func (s *supervisor) forward(sig syscall.Signal, isRunning bool) {
+	switch sig {
+	case syscall.SIGTERM:
+		s.onTerminate()
+		s.terminated = true
+		s.found = append(s.found, proctree.Terminate(s.pid, proctree.Children(os.Getpid())...)...)
+	case syscall.SIGKILL:
+		s.killed = true
+		_ = syscall.Kill(-s.pid, sig)
+		if isRunning {
+			_ = syscall.Kill(s.pid, sig) // The command may have left its process group.
+		}
+	default:
+		for _, pid := range proctree.GroupReceivers(s.pid, sig) {
+			_ = syscall.Kill(pid, sig)
+		}
+	}
+}
+
+func (s *supervisor) hasProcesses() bool {
+	return proctree.GroupExists(s.pid) || len(proctree.Children(os.Getpid())) > 0 || proctree.AnyRunning(s.found)
+}

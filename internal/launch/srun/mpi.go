@@ -1,0 +1,138 @@
+package srun
+
+import (
+	"bytes"
+	"cmp"
+	"debug/elf"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/internal/launch/pmi"
+	"github.com/mwqueue/mw/internal/launch/step"
+	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+)
+
+// MPITypes is the output of --mpi=list. As in Slurm, the type that serves PMI-1 is called pmi2.
+const MPITypes = "MPI plugin types are...\n\tnone\n\tpmi2\n"
+
+// mpiGrace is how long the ranks of a failed MPI program have to print their own errors.
+const mpiGrace = time.Second
+
+const mpiRemedy = "start the program with mpirun, which uses the job's nodes, or pass --mpi=none to run independent copies"
+
+var errOpenMPI = errors.New("the program uses Open MPI, which needs PMIx, but this srun provides only PMI-1: " + mpiRemedy)
+
+// wantsPMI reports whether --mpi, or else the given value of SLURM_MPI_TYPE, allows PMI. It returns an
+// error for a type that srun does not provide, because each rank would run the whole computation alone.
+func (c CommandLine) wantsPMI(variable string) (bool, error) {
+	switch kind := cmp.Or(c.Options["mpi"], variable); {
+	case kind == "", kind == "pmi2":
+		return true, nil
+	case kind == "none":
+		return false, nil
+	case strings.HasPrefix(kind, "pmix"):
+		return false, fmt.Errorf("--mpi=%.20s: this srun provides only PMI-1, which MPICH uses with --mpi=pmi2; for Open MPI, %s", kind, mpiRemedy)
+	default:
+		return false, fmt.Errorf("--mpi is %.20q, want pmi2 or none", kind)
+	}
+}
+
+// An mpiMonitor serves PMI to the ranks of a step, and detects when they must be stopped.
+type mpiMonitor struct {
+	server   *pmi.Server
+	linksMPI bool         // a rank's executable links an MPI library
+	failure  *pmi.Failure // the first failure
+}
+
+// newMPIMonitor returns the monitor for the step's targets, and enables PMI in them. It returns an error
+// if an executable links Open MPI.
+func newMPIMonitor(name string, targets []step.Target, size int, dir string) (*mpiMonitor, error) {
+	m, nodeOf := new(mpiMonitor), make([]int, size)
+	var programs []string
+	for node := range targets {
+		t := &targets[node]
+		t.PMI, t.Env = true, append(t.Env, fmt.Sprint("PMI_SIZE=", size), "PMI_JOBID="+name)
+		for i := range t.Ranks {
+			rank := &t.Ranks[i]
+			nodeOf[rank.ID], rank.Env = node, append(rank.Env, fmt.Sprint("PMI_RANK=", rank.ID))
+			programs = append(programs, slices.Concat(rank.Argv, t.Argv)[0])
+		}
+	}
+	slices.Sort(programs)
+	for _, program := range slices.Compact(programs) {
+		for _, library := range importedLibraries(program, dir) {
+			if openMPILibrary().MatchString(library) {
+				return nil, errOpenMPI
+			}
+			m.linksMPI = m.linksMPI || mpiLibrary().MatchString(library)
+		}
+	}
+	m.server = pmi.NewServer(name, nodeOf)
+	return m, nil
+}
+
+var (
+	mpiLibrary = lazyregexp.New(`^libmpi(ch|cxx|fort|[_.])`)
+
+	// openMPILibrary matches the libraries of Open MPI 2 and later. MPICH's is libmpi.so.12 or libmpich.so.12.
+	openMPILibrary = lazyregexp.New(`^libmpi(\.so\.[2-9]\d|_mpifh|_usempi)`)
+)
+
+// importedLibraries returns the shared libraries that a program links directly, if it can be read.
+func importedLibraries(program, dir string) []string {
+	path, _ := exec.LookPath(program)
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(dir, program)
+	}
+	f, err := elf.Open(path)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	libraries, _ := f.ImportedLibraries()
+	return libraries
+}
+
+// openMPIComplaints holds what Open MPI prints if it finds no PMIx server. The messages reveal programs
+// that load the library at run time, such as those that use mpi4py. Version 4 exits afterwards, but
+// version 5 continues with each rank alone.
+var openMPIComplaints = [][]byte{
+	[]byte(`The application appears to have been direct launched using "srun"`),
+	[]byte("No PMIx server was reachable, but a PMI1/2 was detected"),
+}
+
+// observe handles an event, and reports whether the event is the step's first failure.
+func (m *mpiMonitor) observe(run *step.Run, e step.Event) (failed bool) {
+	var failure *pmi.Failure
+	switch {
+	case e.IsPMI:
+		var replies []pmi.Reply
+		replies, failure = m.server.Handle(e.Rank, string(e.Data))
+		for _, reply := range replies {
+			run.ReplyPMI(reply.Rank, reply.Line)
+		}
+	case e.Exit != nil:
+		failure = m.server.Exited(e.Rank, e.Exit.Code)
+	case e.IsStderr && slices.ContainsFunc(openMPIComplaints, func(text []byte) bool { return bytes.Contains(e.Data, text) }):
+		failure = &pmi.Failure{Reason: errOpenMPI.Error(), Code: 1}
+	}
+	failed = failure != nil && m.failure == nil
+	m.failure = cmp.Or(m.failure, failure)
+	return failed
+}
+
+// ranAlone reports whether the ranks of an MPI program have never connected to each other.
+func (m *mpiMonitor) ranAlone() bool { return m.linksMPI && m.failure == nil && !m.server.IsUsed() }
+
+// withoutPMI removes the variables that connect an enclosing step's rank to its own launcher.
+func withoutPMI(env []string) []string {
+	return slices.DeleteFunc(env, func(entry string) bool {
+		name, _, _ := strings.Cut(entry, "=")
+		return slices.Contains([]string{"PMI_FD", "PMI_RANK", "PMI_SIZE", "PMI_JOBID"}, name)
+	})
+}

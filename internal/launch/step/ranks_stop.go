@@ -1,0 +1,79 @@
+package step
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/mwqueue/mw/internal/sys/proctree"
+)
+
+// signalLag is how much later than a rank this process may receive a SIGTERM that was sent to both.
+const signalLag = time.Second
+
+// A termination records the signals that end a step.
+type termination struct {
+	mu    sync.Mutex         // held while signals are sent; protects the fields below
+	begun bool               // the ranks have received SIGTERM
+	over  bool               // the ranks have received SIGKILL
+	found []proctree.Process // the ranks and their descendants at the time of SIGTERM
+}
+
+// signal sends a signal to the ranks' process groups, unless the step has ended. SIGTERM and a following
+// SIGKILL also reach the descendants that have left those groups.
+func (n *nodeStep) signal(sig syscall.Signal) {
+	t := &n.termination
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.over {
+		return
+	}
+	t.begun, t.over = t.begun || sig == syscall.SIGTERM, sig == syscall.SIGKILL
+	for _, p := range n.ranks {
+		switch pid := p.cmd.Process.Pid; {
+		case !p.hasGroup():
+		case sig != syscall.SIGTERM:
+			_ = syscall.Kill(-pid, sig)
+		default:
+			t.found = append(t.found, proctree.Terminate(pid, pid)...)
+		}
+	}
+	if t.over {
+		for _, p := range t.found {
+			_ = p.Signal(sig)
+		}
+	}
+}
+
+// awaitCleanup waits until the descendants of terminated ranks have exited or have received SIGKILL.
+// The codes are the exit codes of all ranks.
+func (n *nodeStep) awaitCleanup(codes []int) {
+	var expectUntil time.Time
+	if slices.Contains(codes, 128+int(syscall.SIGTERM)) {
+		expectUntil = time.Now().Add(signalLag)
+	}
+	for n.isCleaningUp(time.Now().Before(expectUntil)) {
+		time.Sleep(proctree.PollInterval)
+	}
+}
+
+func (n *nodeStep) isCleaningUp(expectsSignal bool) bool {
+	t := &n.termination
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.over || !t.begun && !expectsSignal {
+		return false
+	}
+	return slices.ContainsFunc(n.ranks, (*process).hasGroup) || proctree.AnyRunning(t.found)
+}
+
+// hasGroup reports whether the rank's process group exists. A rank may exit hours before its step, and another
+// task may then get its PID.
+func (p *process) hasGroup() bool {
+	pid := p.cmd.Process.Pid
+	isReused := errors.Is(p.cmd.Process.Signal(syscall.Signal(0)), os.ErrProcessDone) && syscall.Kill(pid, 0) == nil
+	return !isReused && proctree.GroupExists(pid)
+}

@@ -1,0 +1,139 @@
+// Package children submits the children of a running task, so that a retry of that task finds them.
+package children
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/google/uuid"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/internal/policy/parent"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// concurrentSubmits is the number of children that [Submitter.SubmitMany] looks up concurrently.
+const concurrentSubmits = 32
+
+// A Submitter submits tasks on behalf of a parent. R is the type with which a client refers to a task.
+//
+// A child without an idempotency key gets a key from the parent. If that key matches an unsuccessful
+// child of an earlier attempt, the child is submitted again, unless it must run at most once.
+type Submitter[R any] struct {
+	Parent parent.Parent // If nil, the methods only call the submit function.
+
+	// Joined returns the task to which a submit's result refers, and whether it existed before.
+	Joined func(R) (task.ID, bool)
+
+	// Failed reports whether a task has finished without success, counting its retries.
+	Failed func(context.Context, task.ID) (bool, error)
+
+	// Reused, if set, is called for each returned child of an earlier attempt. Calls may be concurrent.
+	Reused func(task.ID)
+}
+
+// Submit submits one task, array or workflow with the given function. For an array, e holds its elements.
+func (c Submitter[R]) Submit(ctx context.Context, spec task.Spec, e submit.Elements, create func(task.Spec) (R, error)) (ref R, err error) {
+	if c.Parent == nil {
+		return create(spec)
+	}
+	specs, first, err := c.adopt([]task.Spec{spec}, e)
+	if err != nil {
+		return ref, err
+	}
+	if spec.Key != "" || first {
+		return create(specs[0])
+	}
+	return c.findOrCreate(ctx, specs[0], create)
+}
+
+// SubmitMany is like Submit, for independent tasks. It returns one entry per spec, even after an error.
+func (c Submitter[R]) SubmitMany(ctx context.Context, specs []task.Spec, createAll func([]task.Spec) ([]R, error), create func(task.Spec) (R, error)) ([]R, error) {
+	if c.Parent == nil {
+		return createAll(specs)
+	}
+	refs := make([]R, len(specs))
+	adopted, first, err := c.adopt(specs, submit.Elements{})
+	if err != nil {
+		return refs, err
+	}
+	if first || slices.ContainsFunc(specs, func(s task.Spec) bool { return s.Key != "" }) {
+		return createAll(adopted)
+	}
+	// A batch must match an earlier batch entirely, but an earlier attempt may have stopped anywhere.
+	g, creating := errgroup.WithContext(ctx)
+	g.SetLimit(concurrentSubmits)
+	for i := 0; i < len(adopted) && creating.Err() == nil; i++ {
+		g.Go(func() (err error) {
+			refs[i], err = c.findOrCreate(ctx, adopted[i], create)
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return refs, err
+	}
+	return refs, context.Cause(ctx)
+}
+
+// adopt returns copies of the specs that name their parent. If no spec has a key, each gets a key.
+func (c Submitter[R]) adopt(specs []task.Spec, e submit.Elements) (adopted []task.Spec, first bool, err error) {
+	var digests []string
+	if !slices.ContainsFunc(specs, func(s task.Spec) bool { return s.Key != "" }) {
+		elements := sha256.New()
+		for _, block := range e.Values {
+			fmt.Fprintf(elements, "%d:%s", len(block), block)
+		}
+		fmt.Fprint(elements, e.Chosen)
+		suffix := fmt.Sprintf("%x", elements.Sum(nil)[:16])
+		for _, spec := range specs {
+			digests = append(digests, task.DigestSpec(spec.Encode())+suffix)
+		}
+	}
+	a, err := c.Parent.Adopt(digests)
+	if err != nil {
+		return nil, false, fmt.Errorf("ask the worker for the keys of this task's children: %w", err)
+	}
+	adopted = slices.Clone(specs)
+	for i := range adopted {
+		if adopted[i].Parent, adopted[i].Depth = a.Parent, a.Depth; len(a.Keys) == len(specs) {
+			adopted[i].Key = a.Keys[i]
+		}
+	}
+	return adopted, a.First, nil
+}
+
+// findOrCreate follows a child's series of keys until a key is unused, or matches a child that has not failed.
+func (c Submitter[R]) findOrCreate(ctx context.Context, spec task.Spec, create func(task.Spec) (R, error)) (R, error) {
+	for ; ; spec.Key = uuid.NewSHA1(uuid.Nil, []byte(spec.Key)).String() {
+		ref, err := create(spec)
+		if errors.Is(err, submit.ErrNotStarted) { // An earlier attempt left a workflow incomplete.
+			continue
+		}
+		if err != nil {
+			return ref, err
+		}
+		id, joined := c.Joined(ref)
+		if !joined {
+			return ref, nil
+		}
+		if !runsAtMostOnce(spec) {
+			if failed, err := c.Failed(ctx, id); err != nil {
+				return ref, err
+			} else if failed {
+				continue
+			}
+		}
+		if c.Reused != nil {
+			c.Reused(id)
+		}
+		return ref, nil
+	}
+}
+
+func runsAtMostOnce(spec task.Spec) bool {
+	return spec.AtMostOnce || spec.Workflow != nil && slices.ContainsFunc(spec.Workflow.Plan, func(s task.Step) bool { return s.Spec.AtMostOnce })
+}

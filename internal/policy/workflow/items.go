@@ -1,0 +1,143 @@
+package workflow
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// Items splits a task's result into the values of a fan-out. A JSON array has one item per entry, and
+// JSON's null has none. Any other result has one item per line that is not blank.
+func Items(result []byte) (items []json.RawMessage, err error) {
+	text := bytes.TrimSpace(result)
+	switch {
+	case !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0:
+		return nil, errors.New("it is not UTF-8 text")
+	case string(text) == "null": // Go encodes a nil slice this way
+		return nil, nil
+	case bytes.HasPrefix(text, []byte("[")):
+		// A truncated list must not run as a list of lines.
+		if err := json.Unmarshal(text, new([0]json.RawMessage)); err != nil {
+			return nil, fmt.Errorf("it starts with [ but is not a JSON array: %w", err)
+		}
+		return entriesOf(text)
+	}
+	for line := range bytes.Lines(result) {
+		if len(items) > maxItems {
+			break
+		}
+		if len(bytes.TrimSpace(line)) > 0 {
+			item, _ := json.Marshal(string(bytes.TrimRight(line, "\r\n"))) // a string always has an encoding
+			items = append(items, item)
+		}
+	}
+	return withinLimit(items)
+}
+
+// entriesOf splits a valid JSON array.
+func entriesOf(list []byte) (items []json.RawMessage, err error) {
+	in := json.NewDecoder(bytes.NewReader(list))
+	for _, err = in.Token(); err == nil && in.More() && len(items) <= maxItems; {
+		items = append(items, nil)
+		err = in.Decode(&items[len(items)-1])
+	}
+	if err != nil {
+		return nil, err
+	}
+	return withinLimit(items)
+}
+
+// maxItems limits the memory that a fan-out takes on the master.
+const maxItems = 1_000_000
+
+func withinLimit(items []json.RawMessage) ([]json.RawMessage, error) {
+	if len(items) > maxItems {
+		return nil, fmt.Errorf("it has more than %d items; put several into one item", maxItems)
+	}
+	return items, nil
+}
+
+// FirstElement is the number of the first element of a fan-out. It matches "mw each".
+const FirstElement = 1
+
+// Pack returns the array that has one element per item, and the data of its values znodes.
+func Pack(items []json.RawMessage) (shape task.Array, blocks [][]byte, err error) {
+	var values array.Values
+	for _, item := range items {
+		if err := values.Add(item); err != nil {
+			return shape, nil, err
+		}
+	}
+	shape.First, shape.Count = FirstElement, len(items)
+	blocks, shape.Values = values.Blocks()
+	return shape, blocks, nil
+}
+
+// WithArray returns the spec of a fan-out with its array replaced. A nil array restores the spec that
+// was submitted.
+func WithArray(spec task.Spec, shape *task.Array) task.Spec {
+	derived := spec
+	derived.Requires = nil
+	old := derived.WithRequires().Requires
+	spec.Requires = slices.DeleteFunc(slices.Clone(spec.Requires), func(word string) bool { return slices.Contains(old, word) })
+	spec.Array = shape
+	return spec.WithRequires()
+}
+
+// fieldPlaceholder matches a placeholder such as {name} or {name/}, with a preceding dollar sign if any.
+var fieldPlaceholder = lazyregexp.New(`(\$?)\{([\pL_][\pL\pN_-]*)(?:/\.|//|/|\.)?\}`)
+
+// ItemFields returns the fields that a command expects in each item. A command without named
+// placeholders expects one unnamed field.
+func ItemFields(spec task.Spec) (fields []string) {
+	for _, text := range append([]string{spec.Shell}, spec.Argv...) {
+		for _, found := range fieldPlaceholder().FindAllStringSubmatch(text, -1) {
+			if found[1] == "" && !slices.Contains(fields, found[2]) {
+				fields = append(fields, found[2])
+			}
+		}
+	}
+	if len(fields) == 0 {
+		return []string{""}
+	}
+	return fields
+}
+
+// wholeItem matches the placeholders that expand to a whole item, such as {} and {/}.
+var wholeItem = lazyregexp.New(`\{1?(?:/\.|//|/|\.)?\}`)
+
+// CheckItems returns an error if a command would run with an unexpanded placeholder. A command that uses
+// whole items may contain other words in braces, such as an awk program, unless the items are objects.
+func CheckItems(spec task.Spec, items []json.RawMessage) error {
+	if spec.Handler != "" {
+		return nil
+	}
+	fields, usesWhole := ItemFields(spec), slices.ContainsFunc(append([]string{spec.Shell}, spec.Argv...), wholeItem().MatchString)
+	for i, item := range items {
+		names, _, err := array.Columns(item)
+		isObject := item[0] == '{'
+		switch {
+		case err != nil:
+			return fmt.Errorf("item %d: %w", i+FirstElement, err)
+		case len(names) == 0:
+			return fmt.Errorf("item %d is empty", i+FirstElement)
+		case fields[0] == "" || usesWhole && !isObject:
+			continue
+		case !isObject:
+			return fmt.Errorf("the command uses {%s}, but item %d is not a JSON object; write the result as a JSON array of objects, or use {}", fields[0], i+FirstElement)
+		}
+		for _, field := range fields {
+			if !slices.Contains(names, field) {
+				return fmt.Errorf("the command uses {%s}, but item %d has no such field", field, i+FirstElement)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,74 @@
+// Package workflow holds the records and rules of workflows that clients and masters share. It is pure.
+//
+// A workflow is a task whose spec has [task.Workflow]. Its steps are ordinary tasks. A client or the
+// master creates them after the workflow, and then creates the workflow's [Manifest]. No step starts
+// before the manifest exists. When all steps have finished, the master ends the workflow with the
+// status from [Conclude].
+package workflow
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/task"
+)
+
+// ManifestPath returns the path of a workflow's [Manifest].
+func ManifestPath(id task.ID) string { return task.Path(id) + "/steps" }
+
+// A Manifest lists the tasks that are the steps of a workflow.
+type Manifest struct {
+	Own bulk.Set `json:"own,omitempty"` // the tasks that were created for this workflow
+
+	// Reused holds tasks that existed before the workflow: the finished steps of a run that it resumes,
+	// and tasks that a step's own idempotency key matched. Cancelling the workflow does not cancel them.
+	Reused bulk.Set `json:"reused,omitempty"`
+}
+
+// NewManifest returns the manifest for the given tasks.
+func NewManifest(own, reused []task.ID) Manifest { return Manifest{setOf(own), setOf(reused)} }
+
+func setOf(ids []task.ID) bulk.Set {
+	numbers := make([]uint32, len(ids))
+	for i, id := range ids {
+		n, _ := id.Seq()
+		numbers[i] = uint32(n)
+	}
+	return bulk.Of(numbers)
+}
+
+// ParseManifest parses the data of the znode at [ManifestPath].
+func ParseManifest(data []byte) (m Manifest, err error) {
+	if err := json.Unmarshal(data, &m); err != nil {
+		return Manifest{}, fmt.Errorf("the workflow's list of steps is corrupt: %w", err)
+	}
+	if n := m.Own.Len() + m.Reused.Len(); n == 0 || n > task.MaxSteps {
+		return Manifest{}, fmt.Errorf("the workflow lists %d steps, must be from 1 to %d", n, task.MaxSteps)
+	}
+	return m, nil
+}
+
+// Encode is the inverse of [ParseManifest].
+func (m Manifest) Encode() []byte {
+	data, _ := json.Marshal(m) // a set always has an encoding
+	return data
+}
+
+// IDs returns all steps, oldest first. A step is newer than its dependencies.
+func (m Manifest) IDs() (ids []task.ID) {
+	for _, set := range []bulk.Set{m.Own, m.Reused} {
+		for n := range set.All() {
+			ids = append(ids, task.Seq(n).TaskID())
+		}
+	}
+	slices.SortFunc(ids, task.CompareIDs)
+	return slices.Compact(ids)
+}
+
+// Owns reports whether the task was created for this workflow.
+func (m Manifest) Owns(id task.ID) bool {
+	n, ok := id.Seq()
+	return ok && m.Own.Has(uint32(n))
+}

@@ -1,0 +1,148 @@
+package auth
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/security/audit"
+	"github.com/mwqueue/mw/task"
+	"github.com/rs/zerolog"
+)
+
+// Tokens manages a cluster's tokens. [Store] and the API client implement it.
+type Tokens interface {
+	CreateToken(ctx context.Context, t Token) (secret string, err error)
+	Tokens(ctx context.Context) ([]Token, error)
+	RevokeToken(ctx context.Context, name string) error
+}
+
+// A Store keeps tokens in ZooKeeper, and records each change in the audit log. With access files, it
+// requires the master role.
+type Store struct {
+	Sessions *coordinator.Client
+	Log      zerolog.Logger // receives a warning if the audit log cannot be written
+}
+
+// A record is the data of a token's znode. It never changes.
+type record struct {
+	Token
+	SHA256 string `json:"sha256"`
+}
+
+func tokenPath(name string) string { return task.TokensPath + "/" + name }
+
+// CreateToken stores a new token and returns its secret, which cannot be read again.
+func (st Store) CreateToken(ctx context.Context, t Token) (secret string, err error) {
+	if err := t.Validate(); err != nil {
+		return "", err
+	}
+	s, err := st.Sessions.Session(ctx)
+	if err != nil {
+		return "", err
+	}
+	// In a new queue, this sets up access control. Otherwise /tokens could be created without an ACL.
+	if err := s.EnsureTree(ctx); err != nil {
+		return "", fmt.Errorf("create token %s: %w", t.Name, err)
+	}
+	secret = newSecret()
+	t.Owner, t.Created, t.Expires = cmp.Or(t.Owner, t.Name), time.Now().UTC().Truncate(time.Second), t.Expires.UTC()
+	data, err := json.Marshal(record{t, hashOf(secret)})
+	if err != nil {
+		return "", err
+	}
+	if _, err = s.Create(ctx, task.TokensPath, nil, coordinator.Persistent); err == nil || errors.Is(err, coordinator.ErrNodeExists) {
+		_, err = s.Create(ctx, tokenPath(t.Name), data, coordinator.Persistent)
+	}
+	if errors.Is(err, coordinator.ErrNodeExists) {
+		err = ErrTokenExists
+	}
+	detail := fmt.Sprintf("role %s, owner %s", t.Role, t.Owner)
+	if !t.Expires.IsZero() {
+		detail += ", expires " + t.Expires.Format(time.RFC3339)
+	}
+	st.audit(ctx, err, audit.Entry{Action: "token create", Target: t.Name, Detail: detail})
+	if err != nil {
+		return "", fmt.Errorf("create token %s: %w", t.Name, err)
+	}
+	return secret, nil
+}
+
+// Tokens lists the tokens by name, including expired tokens.
+func (st Store) Tokens(ctx context.Context) ([]Token, error) {
+	s, err := st.Sessions.Session(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return ReadTokens(ctx, s)
+}
+
+// ReadTokens is like [Store.Tokens], for a caller that has a session.
+func ReadTokens(ctx context.Context, s *coordinator.Session) ([]Token, error) {
+	records, _, err := readRecords(ctx, s)
+	tokens := make([]Token, len(records))
+	for i, r := range records {
+		tokens[i] = r.Token
+	}
+	return tokens, err
+}
+
+// RevokeToken deletes a token.
+func (st Store) RevokeToken(ctx context.Context, name string) error {
+	if task.CheckOwner(name) != nil {
+		return fmt.Errorf("revoke token %.70q: %w", name, ErrNoToken)
+	}
+	s, err := st.Sessions.Session(ctx)
+	if err != nil {
+		return err
+	}
+	if err = s.Delete(ctx, tokenPath(name), -1); errors.Is(err, coordinator.ErrNoNode) {
+		err = ErrNoToken
+	}
+	st.audit(ctx, err, audit.Entry{Action: "token revoke", Target: name})
+	if err != nil {
+		return fmt.Errorf("revoke token %s: %w", name, err)
+	}
+	return nil
+}
+
+func (st Store) audit(ctx context.Context, err error, e audit.Entry) {
+	audit.Log{Sessions: st.Sessions, Log: st.Log}.RecordOutcome(ctx, err, e)
+}
+
+// readRecords returns all records by name, and the zxid of the last change to the list. A malformed
+// record is listed without a role or a hash, so it can be revoked but grants nothing.
+func readRecords(ctx context.Context, s *coordinator.Session) (records []record, zxid int64, err error) {
+	names, stat, err := s.Children(ctx, task.TokensPath)
+	if errors.Is(err, coordinator.ErrNoNode) {
+		return nil, 0, nil
+	}
+	if err != nil {
+		return nil, 0, fmt.Errorf("list tokens: %w", err)
+	}
+	slices.Sort(names)
+	paths := make([]string, len(names))
+	for i, name := range names {
+		paths[i] = tokenPath(name)
+	}
+	for i, got := range s.GetEach(ctx, paths) {
+		if errors.Is(got.Err, coordinator.ErrNoNode) {
+			continue
+		}
+		if got.Err != nil {
+			return nil, 0, fmt.Errorf("read token %s: %w", names[i], got.Err)
+		}
+		var r record
+		if json.Unmarshal(got.Bytes, &r) != nil || task.CheckOwner(r.Owner) != nil {
+			r = record{}
+		}
+		r.Name = names[i]
+		records = append(records, r)
+	}
+	return records, stat.Pzxid, nil
+}

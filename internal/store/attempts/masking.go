@@ -1,0 +1,39 @@
+package attempts
+
+import (
+	"bytes"
+	"strings"
+
+	"github.com/mwqueue/mw/internal/syntax/mask"
+	"github.com/mwqueue/mw/task"
+)
+
+// MaskedResultWarning is the warning of an attempt whose result contained one of its secrets.
+const MaskedResultWarning = "the result contained the value of a secret, which was replaced with " + mask.Replacement
+
+// MaskRecord masks the result and the error of an attempt. Programs read the result, so a change to it is recorded.
+func MaskRecord(m *mask.Masker, r *task.Attempt) {
+	if masked := m.Bytes(r.Result); !bytes.Equal(masked, r.Result) {
+		r.Result, r.ResultMasked = masked, true
+		r.Warning = strings.TrimSuffix(MaskedResultWarning+"; "+r.Warning, "; ")
+	}
+	r.Error = m.Excerpt(r.Error)
+}
+
+// MaskedStdoutWarning is the warning of an attempt whose stdout contained one of its secrets. Stdout is often
+// data, such as a database dump. Stderr gets no warning.
+const MaskedStdoutWarning = "stdout contained the value of a secret, which was replaced with " + mask.Replacement
+
+// MaskStdout returns the masked form of an attempt's stdout, and records a change to it.
+func MaskStdout(m *mask.Masker, stdout []byte, r *task.Attempt) []byte {
+	masked := m.Bytes(stdout)
+	if !bytes.Equal(masked, stdout) {
+		WarnMaskedStdout(r)
+	}
+	return masked
+}
+
+// WarnMaskedStdout adds [MaskedStdoutWarning] to a record.
+func WarnMaskedStdout(r *task.Attempt) {
+	r.Warning = strings.TrimSuffix(MaskedStdoutWarning+"; "+r.Warning, "; ")
+}

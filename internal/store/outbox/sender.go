@@ -1,0 +1,188 @@
+package outbox
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/record/webhook"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
+)
+
+const (
+	requestsPerHost = 16 // concurrent requests
+
+	// maxRetrying is the number of deliveries that may wait for a retry. Beyond it, a delivery fails
+	// after its first unsuccessful attempt, so that a dead receiver cannot fill ZooKeeper.
+	maxRetrying = 10_000
+
+	// maxActive is the number of pending deliveries that a master holds in memory.
+	maxActive = 2 * maxRetrying
+
+	// Each of the states delivered and failed keeps its newest keptRecords records. The master deletes
+	// the others after every trimEvery moves.
+	keptRecords = 1000
+	trimEvery   = 100
+
+	listInterval = 100 * time.Millisecond // the delay between a change and the next listing
+)
+
+// A sender posts the pending deliveries during one term. Each delivery has a goroutine.
+type sender struct {
+	s    *coordinator.Session
+	term *coordinator.Term
+	log  zerolog.Logger
+	http poster
+
+	retrying atomic.Int64 // deliveries that wait for their next attempt
+	moved    atomic.Int64
+
+	mu    sync.Mutex
+	slots map[string]chan struct{} // one semaphore per host
+}
+
+// Send posts the pending deliveries until the term ends. A message is sent at least once: if the term
+// ends before an attempt is recorded, the next master repeats the attempt.
+func Send(s *coordinator.Session, term *coordinator.Term, log zerolog.Logger) {
+	send(s, term, log, newPoster())
+}
+
+func send(s *coordinator.Session, term *coordinator.Term, log zerolog.Logger, p poster) {
+	d := &sender{s: s, term: term, log: log, http: p, slots: make(map[string]chan struct{})}
+	defer p.CloseIdleConnections()
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	active := make(map[string]context.CancelFunc)
+	pause := func(ctx context.Context) { _ = ctxtime.Sleep(ctx, listInterval) }
+	for c := range s.FollowChildrenAtLeisure(term.Context(), webhook.Pending.Dir(), pause) {
+		listed := make(map[string]context.CancelFunc, len(active))
+		for _, name := range slices.SortedFunc(slices.Values(c.Names), webhook.CompareNames)[:min(len(c.Names), maxActive)] {
+			if listed[name] = active[name]; listed[name] == nil {
+				ctx, cancel := context.WithCancel(term.Context())
+				listed[name] = cancel
+				wg.Go(func() { d.deliver(ctx, webhook.Pending.Dir()+"/"+name) })
+			}
+			delete(active, name)
+		}
+		for _, cancel := range active {
+			cancel()
+		}
+		active = listed
+	}
+}
+
+// deliver makes attempts until the delivery's znode is gone or ctx is done.
+func (d *sender) deliver(ctx context.Context, path string) {
+	pause := coordinator.Backoff{First: time.Second, Most: time.Minute}
+	for {
+		err := d.attempt(ctx, path)
+		if errors.Is(err, coordinator.ErrNoNode) || ctx.Err() != nil {
+			return
+		}
+		if err != nil {
+			d.log.Warn().Str("path", path).Err(err).Msg("cannot read or update a webhook delivery; retrying")
+			_ = pause.Wait(ctx) // The next read fails if ctx is done.
+		}
+	}
+}
+
+// attempt waits until a delivery is due, posts it and records the outcome.
+func (d *sender) attempt(ctx context.Context, path string) error {
+	data, stat, err := d.s.Get(ctx, path)
+	if err != nil {
+		return err
+	}
+	r := record{webhook.ParseDelivery(data, stat.Czxid, stat.Ctime), webhook.Pending, path, data}
+	if wait := time.Until(r.Next); wait > 0 {
+		d.retrying.Add(1)
+		err := ctxtime.Sleep(ctx, wait)
+		if d.retrying.Add(-1); err != nil {
+			return err
+		}
+	}
+	outcome, err := d.post(ctx, r.Delivery)
+	if err != nil {
+		return err
+	}
+	if outcome.Error != "" && !outcome.Permanent && r.Attempts == 0 && d.retrying.Load() >= maxRetrying {
+		outcome.Error, outcome.Permanent = outcome.Error+"; not retried, because too many deliveries are waiting for a retry", true
+	}
+	state := r.Record(outcome, time.Now(), rand.Float64())
+	if state != webhook.Delivered {
+		host, _ := webhook.HostOf(r.URL)
+		d.log.Warn().Str("task", r.Event.ID).Str("host", host).Int("attempt", r.Attempts).Str("state", string(state)).Str("err", r.Error).Msg("cannot deliver a webhook")
+	}
+	if state == webhook.Pending {
+		return d.term.Write(ctx, coordinator.SetOp(path, r.Encode(), stat.Version))
+	}
+	return d.finish(r, state)
+}
+
+// finish moves a delivery to its final state. It uses the term's context, because the move cancels the
+// delivery's own context.
+func (d *sender) finish(r record, state webhook.State) error {
+	ctx := d.term.Context()
+	ops := r.moveOps(state)
+	err := d.term.Write(ctx, ops...)
+	if refusal, ok := errors.AsType[*coordinator.MultiError](err); ok && refusal.Index == 1 { // The directory was deleted by hand.
+		err = d.term.Write(ctx, ops[0])
+	}
+	if err == nil && d.moved.Add(1)%trimEvery == 1 {
+		d.trim(ctx, webhook.Delivered)
+		d.trim(ctx, webhook.Failed)
+	}
+	return err
+}
+
+// post sends a delivery if its host is allowed. It returns an error if it made no attempt.
+func (d *sender) post(ctx context.Context, m webhook.Delivery) (webhook.Outcome, error) {
+	host, err := webhook.HostOf(m.URL)
+	if err != nil {
+		return webhook.Outcome{Error: err.Error(), Permanent: true}, nil
+	}
+	slots := d.slotsOf(host)
+	select {
+	case slots <- struct{}{}:
+		defer func() { <-slots }()
+	case <-ctx.Done():
+		return webhook.Outcome{}, ctx.Err()
+	}
+	data, _, err := d.s.Get(ctx, webhook.HostPath(host))
+	if errors.Is(err, coordinator.ErrNoNode) {
+		return webhook.Outcome{Error: webhook.NotAllowed(host).Error(), Permanent: true}, nil
+	} else if err != nil {
+		return webhook.Outcome{}, err
+	}
+	return d.http.post(ctx, m, parseSecrets(data)), ctx.Err()
+}
+
+func (d *sender) slotsOf(host string) chan struct{} {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.slots[host] == nil {
+		d.slots[host] = make(chan struct{}, requestsPerHost)
+	}
+	return d.slots[host]
+}
+
+// trim deletes the oldest records of a final state. After an error, the next call deletes them.
+func (d *sender) trim(ctx context.Context, state webhook.State) {
+	names, _ := children(ctx, d.s, state.Dir())
+	slices.SortFunc(names, webhook.CompareNames)
+	for some := range slices.Chunk(names[:max(0, len(names)-keptRecords)], trimEvery) {
+		var ops []coordinator.Op
+		for _, name := range some {
+			ops = append(ops, coordinator.DeleteOp(state.Dir()+"/"+name, coordinator.AnyVersion))
+		}
+		if d.term.Write(ctx, ops...) != nil {
+			return
+		}
+	}
+}

@@ -1,0 +1,143 @@
+package repocheck
+
+import (
+	"go/build"
+	"strings"
+	"testing"
+)
+
+// sharedByRoles lists the packages that the master, the worker and the client may all import.
+const sharedByRoles = "internal/policy/parent internal/data/blobstore internal/store/attempts internal/data/dependency internal/policy/retries internal/store/lookup internal/policy/workflow coordinator task/... direct httpguard boottime machine metrics internal/security/certexpiry internal/sys/procmetrics internal/security/seal internal/store/outbox"
+
+// importRules limits which packages of this module a package may import. Every rule that matches
+// a package applies to it. Test files are exempt.
+//
+// Two kinds of import are always allowed. A package may import its own PKG/internal/..., which
+// follows the rules of PKG. Any package may import a utility under internal/; see [isUtility].
+var importRules = []struct{ packages, mayImport, reason string }{
+	// The library, the master, the worker and the client.
+	{".", "submit worker coordinator access task/... internal/policy/workflow internal/policy/retries internal/store/lookup internal/policy/parent internal/ops/children", "the library is built on the client and the worker"},
+	{"master/...", "master/... internal/policy/placement " + sharedByRoles, "roles import neither each other nor the server"},
+	{"submit/...", "submit/... internal/security/audit internal/policy/placement " + sharedByRoles, "roles import neither each other nor the server"},
+	{"worker/...", "worker/... internal/launch/container internal/launch/step " + sharedByRoles, "roles import neither each other nor the server"},
+	{"worker/guard", "boottime worker/account", "the task supervisor needs only the clock and Unix accounts"},
+	{"coordinator/...", "coordinator/... task httpguard zkserver/wire", "the coordinator shares only the wire format with the server"},
+	{"internal/ops/...", "internal/ops/... internal/data/inputs internal/security/audit internal/policy/placement submit/... jobscript taskfile values " + sharedByRoles, "operations are built on the client"},
+
+	{"internal/autoscale", "internal/policy/placement coordinator task metrics", "the autoscaler needs only a session and the placement rules"},
+	{"internal/store/lookup", "internal/policy/retries coordinator task/...", "all roles share the search for retries"},
+
+	{"internal/data/blobstore", "coordinator task/... direct metrics internal/store/attempts", "every role uses the blob store"},
+
+	// Pure packages, which do no I/O.
+	{"internal/policy/workflow", "task/...", "the rules of workflows are pure"},
+	{"internal/policy/retries", "task/...", "the definition of success is pure"},
+	{"master/board", "task task/array master/arrays internal/policy/placement", "the scheduler is pure"},
+	{"internal/policy/placement master/arrays master/schedule values", "task/...", "a pure package needs only the task types"},
+	{"internal/security/seal", "task coordinator", "seals need only the task types and a session"},
+	{"internal/policy/parent", "task", "workers and clients share the state of a parent"},
+	{"internal/record/webhook", "", "the rules of webhooks are pure"},
+	{"internal/store/outbox", "coordinator", "the outbox needs only a session"},
+	{"internal/security/audit", "coordinator task", "the audit log needs only a session"},
+	{"internal/record/workerhealth", "", "the quarantine policy is pure"},
+	{"task/array access direct jobscript taskfile", "task", "a data format needs only the task types"},
+
+	// The coordination server and its clients.
+	{"zkserver/...", "zkserver/... metrics httpguard internal/security/certexpiry internal/sys/procmetrics", "the server does not depend on the queue"},
+	{"zkserver/client", "zkserver/wire", "the client needs only the wire format"},
+	{"zkshell", "zkserver/wire zkserver/client", "the shell is an ordinary client"},
+
+	// Leaf packages.
+	{"task task/timetable httpguard boottime machine metrics", "metrics", "a leaf package may only export metrics"},
+	{"zkserver/wire zkserver/tree zkserver/watch zkserver/await zkserver/session zkserver/wal", "metrics", "a leaf package may only export metrics"},
+	{"zkserver/operators", "metrics httpguard internal/security/certexpiry internal/sys/procmetrics", "the admin endpoints need only metrics and HTTP middleware"},
+	{"internal/security/certexpiry internal/sys/procmetrics zkserver/gctune zkserver/zoocfg zkserver/certs/...", "metrics", "a leaf package may only export metrics"},
+}
+
+// restrictedImports lists the packages that only certain packages may import. Test files are exempt.
+var restrictedImports = []struct{ importPath, importedBy, reason string }{
+	{"github.com/go-zookeeper/zk", "coordinator/...", "the coordinator wraps the ZooKeeper client"},
+	{"github.com/urfave/cli/v2", "cmd/...", "only the program parses command lines"},
+	{"github.com/minio/minio-go/v7", "internal/data/blob/s3/...", "the S3 back end wraps the S3 client"},
+	{module + "/internal/data/blob/s3", "cmd/mw internal/data/blob/s3/s3test", "a program that imports only package mw must not link S3"},
+	{"time/tzdata", "cmd/mw", "each program decides whether to embed the time zone database"},
+	{module + "/internal/ops", "cmd/... web top internal/...", "operations are for front ends"},
+	{module + "/zkserver/certs/certstest", "", "only tests may generate certificates"},
+}
+
+func TestImportRules(t *testing.T) {
+	all := packages(t)
+	for dir, p := range all {
+		pkg := owner(dir)
+		for _, rule := range importRules {
+			if !matches(pkg, rule.packages) {
+				continue
+			}
+			for _, imp := range moduleImports(p) {
+				if owner(imp) != pkg && !matches(owner(imp), rule.mayImport) && !isUtility(all, imp) {
+					t.Errorf("%s must not import %s: %s", dir, imp, rule.reason)
+				}
+			}
+		}
+		for _, rule := range restrictedImports {
+			for _, imp := range p.Imports {
+				if imp == rule.importPath && !matches(pkg, rule.importedBy) {
+					t.Errorf("%s must not import %s: %s", dir, imp, rule.reason)
+				}
+			}
+		}
+	}
+}
+
+// A program that imports only package mw must stay small.
+func TestLibraryLinksNeitherServerNorWebUI(t *testing.T) {
+	all := packages(t)
+	visited := make(map[string]bool)
+	var visit func(dir, chain string)
+	visit = func(dir, chain string) {
+		if matches(dir, "zkserver/... web/...") && !matches(dir, "zkserver/wire/...") {
+			t.Errorf("package mw links %s: %s", dir, chain)
+			return
+		}
+		for _, imp := range moduleImports(all[dir]) {
+			if !visited[imp] {
+				visited[imp] = true
+				visit(imp, chain+" -> "+imp)
+			}
+		}
+	}
+	visit(".", "mw")
+}
+
+// owner returns PKG for a package under PKG/internal/, and any other package unchanged.
+func owner(dir string) string {
+	pkg, _, _ := strings.Cut(dir, "/internal/")
+	return pkg
+}
+
+// isUtility reports whether a package is a utility: it is under internal/, and imports no package
+// of this module except other utilities. Any package may import a utility, because that cannot
+// bypass an import rule.
+func isUtility(all map[string]*build.Package, dir string) bool {
+	if !matches(dir, "internal/...") {
+		return false
+	}
+	for _, imp := range moduleImports(all[dir]) {
+		if !isUtility(all, imp) {
+			return false
+		}
+	}
+	return true
+}
+
+// moduleImports returns the directories of the packages of this module that p imports outside tests.
+func moduleImports(p *build.Package) (dirs []string) {
+	for _, imp := range p.Imports {
+		if imp == module {
+			dirs = append(dirs, ".")
+		} else if dir, ok := strings.CutPrefix(imp, module+"/"); ok {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
+}

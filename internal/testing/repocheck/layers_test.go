@@ -1,0 +1,64 @@
+package repocheck
+
+import (
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// layers lists the folders of each layer, from the bottom. Folders on the same layer do not import each other.
+var layers = [][]string{
+	{"internal/sys"},
+	{"internal/syntax"},
+	{"internal/record"},
+	{"task"},
+	{"internal/policy"},
+	{"coordinator", "direct"},
+	{"internal/security"},
+	{"internal/store"},
+	{"internal/data", "internal/launch"},
+	{"master", "worker", "submit", "internal/autoscale"},
+	{"internal/ops"},
+	{"internal/api", "internal/slurm"},
+	{"internal/testing"},
+}
+
+// layerOf returns the listed folder that contains a package, and its layer. The folder is "" if there is none.
+func layerOf(dir string) (folder string, layer int) {
+	for layer, folders := range layers {
+		for _, folder := range folders {
+			if matches(dir, folder+"/...") {
+				return folder, layer
+			}
+		}
+	}
+	return "", 0
+}
+
+func TestImportsPointDownward(t *testing.T) {
+	for dir, p := range packages(t) {
+		folder, layer := layerOf(dir)
+		if folder == "" {
+			if matches(dir, "internal/...") {
+				t.Errorf("%s is on no layer: move it into one of the folders of internal/", dir)
+			}
+			continue
+		}
+		for _, imp := range moduleImports(p) {
+			if other, otherLayer := layerOf(imp); other != "" && other != folder && otherLayer >= layer {
+				t.Errorf("%s must not import %s: %s is not below %s", dir, imp, other, folder)
+			}
+		}
+	}
+}
+
+func TestTaskDoesNotDependOnHTTP(t *testing.T) {
+	out, err := exec.Command("go", "list", "-deps", module+"/task").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if slices.Contains(strings.Fields(string(out)), "net/http") {
+		t.Error("package task depends on net/http")
+	}
+}
