@@ -22,7 +22,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/mwqueue/mw/compat"
@@ -30,8 +29,26 @@ import (
 
 var record = flag.String("record", "", "write the API listing of `COMMIT` to testdata")
 
+var workingTree listing
+
 // currentAPI returns the listing of the working tree.
-var currentAPI = sync.OnceValues(func() (listing, error) { return listModule("../..") })
+func currentAPI(t *testing.T) listing {
+	if workingTree == nil {
+		var err error
+		workingTree, err = listModule("../..", releasedNames(t))
+		check(t, err)
+	}
+	return workingTree
+}
+
+// releasedNames returns the union of all recorded listings.
+func releasedNames(t *testing.T) listing {
+	all := make(listing)
+	for _, api := range releasedAPIs(t) {
+		maps.Copy(all, api)
+	}
+	return all
+}
 
 func TestRecord(t *testing.T) {
 	if *record == "" {
@@ -39,7 +56,7 @@ func TestRecord(t *testing.T) {
 	}
 	source := t.TempDir()
 	check(t, compat.Extract(*record, source))
-	api, err := listModule(source)
+	api, err := listModule(source, releasedNames(t))
 	check(t, err)
 	dir := filepath.Join("../testdata", *record)
 	check(t, os.MkdirAll(dir, 0o755))
@@ -47,8 +64,7 @@ func TestRecord(t *testing.T) {
 }
 
 func TestReleasedAPIIsKept(t *testing.T) {
-	current, err := currentAPI()
-	check(t, err)
+	current := currentAPI(t)
 	exceptions := readList(t, "exceptions.txt")
 	for release, old := range releasedAPIs(t) {
 		changes := incompatibleChanges(old, current)
@@ -82,8 +98,7 @@ func TestNewExportedNamesAreDeliberate(t *testing.T) {
 }
 
 func TestListedAdditionsExist(t *testing.T) {
-	current, err := currentAPI()
-	check(t, err)
+	current := currentAPI(t)
 	for name := range readList(t, "additions.txt") {
 		if _, ok := current[name]; !ok {
 			t.Errorf("additions.txt lists %s, which does not exist", name)
@@ -95,17 +110,14 @@ func TestListedAdditionsExist(t *testing.T) {
 // additions.txt does not list. The members of a new package or type are not returned: the
 // entry for the package or type covers them.
 func unlistedAdditions(t *testing.T) (names []string) {
-	current, err := currentAPI()
-	check(t, err)
-	released := make(listing)
-	for _, api := range releasedAPIs(t) {
-		maps.Copy(released, api)
-	}
+	current := currentAPI(t)
+	released := releasedNames(t)
 	listed := readList(t, "additions.txt")
 	for _, name := range slices.Sorted(maps.Keys(current)) {
 		_, isReleased := released[name]
 		_, parentIsReleased := released[name[:max(0, strings.LastIndex(name, "."))]]
-		if !isReleased && !listed[name] && !current[name].viaAlias && (isPackage(name) || parentIsReleased) {
+		isDerived := current[name].viaAlias || strings.HasPrefix(current[name].decl, "promoted ")
+		if !isReleased && !listed[name] && !isDerived && (isPackage(name) || parentIsReleased) {
 			names = append(names, name)
 		}
 	}

@@ -51,10 +51,26 @@ type lister struct {
 	hidden map[*types.TypeName]string
 
 	current string // the name whose declaration is being formatted
+
+	released listing  // the names of all releases
+	deferred []func() // lists the other names
 }
 
-func listPackages(pkgs []*types.Package) listing {
-	l := &lister{api: make(listing), hidden: make(map[*types.TypeName]string)}
+// declare calls list, which lists one name. New names come last, so that they cannot rename a hidden type.
+func (l *lister) declare(name string, list func()) {
+	run := func() {
+		l.current = name
+		list()
+	}
+	if _, ok := l.released[name]; ok {
+		run()
+	} else {
+		l.deferred = append(l.deferred, run)
+	}
+}
+
+func listPackages(pkgs []*types.Package, released listing) listing {
+	l := &lister{api: make(listing), hidden: make(map[*types.TypeName]string), released: released}
 	slices.SortFunc(pkgs, func(a, b *types.Package) int { return cmp.Compare(a.Path(), b.Path()) })
 	var exported []types.Object
 	for _, pkg := range pkgs {
@@ -73,7 +89,10 @@ func listPackages(pkgs []*types.Package) listing {
 		}
 	}
 	for _, o := range exported {
-		l.addObject(o)
+		l.declare(fullName(o), func() { l.addObject(o) })
+	}
+	for i := 0; i < len(l.deferred); i++ {
+		l.deferred[i]()
 	}
 	return l.api
 }
@@ -102,7 +121,6 @@ func isHidden(o *types.TypeName) bool {
 
 func (l *lister) addObject(o types.Object) {
 	name := fullName(o)
-	l.current = name
 	switch o := o.(type) {
 	case *types.Const:
 		l.api[name] = entry{decl: "const " + l.format(o.Type()) + " = " + o.Val().ExactString()}
@@ -149,13 +167,14 @@ func (l *lister) addType(name string, named *types.Named, viaAlias bool) {
 			if !m.Obj().Exported() {
 				continue
 			}
-			l.current = name + "." + m.Obj().Name()
-			signature := l.formatSignature(m.Type().(*types.Signature))
-			e := entry{decl: "pointer method" + signature, viaAlias: viaAlias}
-			if receiver == named {
-				e.decl, e.alsoSatisfies = "method"+signature, []string{e.decl}
-			}
-			l.api[l.current] = e
+			l.declare(name+"."+m.Obj().Name(), func() {
+				signature := l.formatSignature(m.Type().(*types.Signature))
+				e := entry{decl: "pointer method" + signature, viaAlias: viaAlias}
+				if receiver == named {
+					e.decl, e.alsoSatisfies = "method"+signature, []string{e.decl}
+				}
+				l.api[l.current] = e
+			})
 		}
 	}
 }
@@ -188,16 +207,17 @@ func (l *lister) addFields(name string, outer *types.Named, s *types.Struct, via
 	for i := range s.NumFields() {
 		f := s.Field(i)
 		if visible, index, _ := types.LookupFieldOrMethod(outer, true, f.Pkg(), f.Name()); f.Exported() && visible == f {
-			l.current = name + "." + f.Name()
-			decl := "field " + l.format(f.Type())
-			if key, _, _ := strings.Cut(reflect.StructTag(s.Tag(i)).Get("json"), ","); key != "" {
-				decl += " json:" + key
-			}
-			e := entry{decl: "promoted " + decl, viaAlias: viaAlias}
-			if len(index) == 1 {
-				e.decl, e.alsoSatisfies = decl, []string{e.decl}
-			}
-			l.api[name+"."+f.Name()] = e
+			l.declare(name+"."+f.Name(), func() {
+				decl := "field " + l.format(f.Type())
+				if key, _, _ := strings.Cut(reflect.StructTag(s.Tag(i)).Get("json"), ","); key != "" {
+					decl += " json:" + key
+				}
+				e := entry{decl: "promoted " + decl, viaAlias: viaAlias}
+				if len(index) == 1 {
+					e.decl, e.alsoSatisfies = decl, []string{e.decl}
+				}
+				l.api[name+"."+f.Name()] = e
+			})
 		}
 		embedded := types.Unalias(f.Type())
 		if p, ok := embedded.(*types.Pointer); ok {
