@@ -74,7 +74,7 @@ RACE_PACKAGES = $$(go list $(PKG) | grep -vxFf <(printf 'github.com/mwqueue/mw/%
 # Clearing the shadow memory of large buffers in place avoids page faults, and saves about a quarter of the CPU time.
 race: export GORACE := clear_shadow_mmap_threshold=100000000 atexit_sleep_ms=0
 race: ## run the short, concurrent tests under the race detector
-	$(FAST_COMPILE) CGO_ENABLED=1 go test $(DEFAULT_GOGC) -race -short -vet=off $(PARALLEL) -timeout 10m -skip '^Test(Script$$|Manual$$|Long)' $(RACE_PACKAGES)
+	$(FAST_COMPILE) CGO_ENABLED=1 go test $(DEFAULT_GOGC) -race -short -vet=off $(PARALLEL) -timeout 10m -skip '^Test(Script$$|Long)' $(RACE_PACKAGES)
 
 # CI runs the race detector only on these packages, which have most of the concurrent code.
 race-packages:

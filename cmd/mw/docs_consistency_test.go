@@ -23,7 +23,7 @@ import (
 )
 
 // Every command line in the manual, the help and the samples must parse. Commands that can be run
-// here are also run, by TestManual.
+// here are also run, by TestLongManual.
 func TestDocumentedCommandLinesParse(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow under the race detector, and starts no goroutines")

@@ -16,7 +16,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// TestManual runs the commands in README.md and the manual. Each page has a script in
+// TestLongManual runs the commands in README.md and the manual. Each page has a script in
 // testdata/manual with the page's base name. The scripts use these commands:
 //
 //	page FILE              select the page
@@ -28,7 +28,7 @@ import (
 //
 // A command must exit with 0, or with N if its line has a comment that contains "exits N". Servers,
 // masters and workers run in the background until the script ends.
-func TestManual(t *testing.T) {
+func TestLongManual(t *testing.T) {
 	if runtime.GOOS == "darwin" {
 		t.Skip("macOS's bash has no BASHPID")
 	}
