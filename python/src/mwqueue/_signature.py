@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import inspect
+import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from inspect import Parameter
@@ -26,6 +27,9 @@ Placeholder = Callable[[str, object], Any]
 """Given a field's name and an object in it, returns the JSON for a step's output, and None for other objects."""
 
 _VARIADIC = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
+
+_PLAIN_CALLS = "MW_PYTHON_PLAIN_CALLS"
+"""The variable that omits the envelope, for programs that rely on the conversions of mwqueue 1.1."""
 
 
 def _signature_of(function: Callable[..., Any], **options: Any) -> inspect.Signature:
@@ -83,6 +87,8 @@ class Signature:
     ) -> Document:
         """Return the payload of a call. Raises `TypeError` if the call could not arrive as it was made."""
         try:
+            if placeholder is None and os.environ.get(_PLAIN_CALLS) == "1":
+                return self._signature.bind(*args, **kwargs).arguments
             fields, envelope, needs_guard = self._bind(args, kwargs, keyed)
             for name, value in fields.items():
                 tagger = Tagger(self.classes, functools.partial(placeholder, name) if placeholder else None)
