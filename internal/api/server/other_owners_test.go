@@ -15,7 +15,9 @@ func TestResumeKeepsToOneOwner(t *testing.T) {
 		failed := f.run("alice", `{"handler":"fail"}`)
 		own := f.run("alice", `{"handler":"echo","after":["`+failed.Short()+`"]}`)
 		f.run("admin", `{"handler":"echo","env":{"PASSWORD":"private"},"after":["`+failed.Short()+`"]}`)
-		reruns := must(f.client(token).Resume(t.Context(), failed, retries.Changes{}))
+		// The retry must stay waiting. If it failed first, its dependent would not be submitted.
+		unplaceable := retries.Changes{On: map[string]string{"zone": "none"}}
+		reruns := must(f.client(token).Resume(t.Context(), failed, unplaceable))
 		if len(reruns) != 2 || reruns[0].Of != failed || reruns[1].Of != own {
 			t.Errorf("%s resumed %v, want only %s and %s", token, reruns, failed, own)
 		}
