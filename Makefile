@@ -38,7 +38,7 @@ NO_GOROUTINES := boottime compat/api httpguard jobscript master/arrays master/bo
 	internal/record/hookhealth internal/syntax/hostlist internal/data/inputs internal/record/keylimit internal/sys/localzone internal/syntax/mask internal/record/owners internal/policy/parallel \
 	internal/policy/retries internal/record/signals internal/record/taskcounter internal/testing/testenv internal/record/webhook internal/record/workerhealth internal/policy/workflow
 
-.PHONY: help build install uninstall dist dist-test test long race race-packages race-compile lint test-python interop demo chaos deaths failover storm sim soak bench bench-queue bench-python bench-ensemble fuzz
+.PHONY: help build install uninstall dist dist-test test long race race-packages race-compile lint lint-js test-python interop demo chaos deaths failover storm sim soak bench bench-queue bench-python bench-ensemble fuzz
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
@@ -95,6 +95,9 @@ lint: ## run gofmt, vet, staticcheck and go mod tidy
 	cd bench/peers && go vet $(PEERS) ./... && go test $(PEERS) -vet=off ./...
 	go tool staticcheck ./...
 	go mod tidy -diff
+
+lint-js: ## lint and type-check the JavaScript; needs npm, and installs its tools on first use
+	internal/testing/jscheck/check.sh
 
 interop: build ## test against Apache ZooKeeper, its clients, Chromium and an S3 server; installs missing programs; SKIP=regexp omits tests
 	$(FAST_COMPILE) MW_INTEROP=1 go test $(DEFAULT_GOGC) -count=1 -vet=off -p 3 -parallel 4 -timeout 30m -run 'Interop' -skip '$(SKIP)' \

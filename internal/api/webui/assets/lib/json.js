@@ -1,6 +1,7 @@
 // JSON that belongs to users stays text. JSON.parse would round 64-bit integers, turn 1.0 into 1, and reorder numeric keys.
 
 // tokens yields the strings, punctuation and other literals of valid JSON.
+/** @param {string} text */
 function* tokens(text) {
   const start = /[{}[\],:"]|[^\s{}[\],:"]+/g;
   for (let match; (match = start.exec(text));) {
@@ -13,13 +14,18 @@ function* tokens(text) {
   }
 }
 
+/** @param {string} token */
 const opens = token => token === '{' || token === '[';
+/** @param {string} token */
 const closes = token => token === '}' || token === ']';
 
 // parseResponse decodes a response of the API. The payload of each spec becomes a string that holds its JSON.
+/** @param {string} text */
 export function parseResponse(text) {
   if (!text.includes('"payload"')) return JSON.parse(text);
-  const out = [], parents = [];
+  /** @type {string[]} */
+  const out = [];
+  const parents = [];
   let payload = null;
   for (const token of tokens(text)) {
     const name = out.at(-1) === ':' ? out.at(-2) : '';
@@ -37,6 +43,7 @@ export function parseResponse(text) {
 
 // A RawJSON is a field of a request that is sent as it was typed. The constructor throws if the text is not JSON.
 export class RawJSON {
+  /** @param {string} text */
   constructor(text) {
     JSON.parse(text);
     this.text = text;
@@ -44,12 +51,15 @@ export class RawJSON {
 }
 
 // encodeRequest encodes an object whose fields may be RawJSON.
+/** @param {Record<string, unknown>} body */
 export function encodeRequest(body) {
+  /** @param {[string, unknown]} field */
   const encode = ([name, value]) => JSON.stringify(name) + ':' + (value instanceof RawJSON ? value.text : JSON.stringify(value));
   return `{${Object.entries(body).filter(([, value]) => value !== undefined).map(encode).join(',')}}`;
 }
 
 // prettyJSON indents JSON. It returns any other text unchanged.
+/** @param {string} text */
 export function prettyJSON(text) {
   try {
     JSON.parse(text);
