@@ -12,8 +12,8 @@ type Finding struct {
 
 // A Check describes one diagnostic check.
 type Check struct {
-	Name string `json:"check"`
-	Text string `json:"text"` // the statement that holds if the check passes
+	Name string `json:"check"` // name of the check
+	Text string `json:"text"`  // the statement that holds if the check passes
 }
 
 // A Report is the result of [Examine].

@@ -25,7 +25,7 @@ import (
 // An Element is a worker's record of an array element's last attempt, including the sizes of the
 // stored outputs.
 type Element struct {
-	Position int `json:"element"`
+	Position int `json:"element"` // zero-based position in the array
 	Number   int `json:"attempt"` // attempt number, starting at 1
 	task.Attempt
 	Gone int64 `json:"gone,omitempty"` // bytes of stdout and stderr that the worker has discarded

@@ -37,10 +37,10 @@ const (
 // in the stored records.
 type Event struct {
 	Cursor Cursor    `json:"cursor"` // position of this event in the stream
-	Event  string    `json:"event"`
-	Time   time.Time `json:"time"` // by the service's clock
+	Event  string    `json:"event"`  // the kind of event
+	Time   time.Time `json:"time"`   // by the service's clock
 
-	Task     task.ID     `json:"task,omitempty"`
+	Task     task.ID     `json:"task,omitempty"`     // the task's ID; empty in a worker's event
 	Name     string      `json:"name,omitempty"`     // task name
 	Queue    string      `json:"queue,omitempty"`    // the task's queue
 	Worker   string      `json:"worker,omitempty"`   // worker instance
@@ -48,20 +48,19 @@ type Event struct {
 	Status   task.Status `json:"status,omitempty"`   // the task's final status
 	Attempts int         `json:"attempts,omitempty"` // number of the last attempt
 
-	// The following fields describe the last finished attempt.
-	Outcome task.Outcome  `json:"outcome,omitempty"`
-	Exit    int           `json:"exit,omitempty"`
-	Signal  string        `json:"signal,omitempty"`
-	Error   string        `json:"error,omitempty"`
-	Again   task.Duration `json:"again,omitzero"`
+	Outcome task.Outcome  `json:"outcome,omitempty"` // how the last finished attempt ended
+	Exit    int           `json:"exit,omitempty"`    // the last attempt's exit code
+	Signal  string        `json:"signal,omitempty"`  // the signal that killed the last attempt
+	Error   string        `json:"error,omitempty"`   // the last attempt's error, or the reason for a worker's health
+	Again   task.Duration `json:"again,omitzero"`    // the delay before the retry
 
-	// Health is a worker's new state: "healthy", or a value of [Worker].Health. Error has the reason.
+	// Health is a worker's new state: "healthy", "unhealthy", "suspect" or "quarantined". Error has the reason.
 	Health string `json:"health,omitempty"`
 
 	// The following fields are set if a worker left because it died.
-	Cause      string `json:"cause,omitempty"`       // "connection refused" or "session expired"
+	Cause      string `json:"cause,omitempty"`       // why a worker is considered dead: "connection refused" or "session expired"
 	Tasks      int    `json:"tasks,omitempty"`       // number of tasks and array ranges taken from the worker
-	FirstTasks string `json:"first_tasks,omitempty"` // names of the first five, separated by commas
+	FirstTasks string `json:"first_tasks,omitempty"` // the first five tasks taken from a dead worker, separated by commas
 }
 
 // A Cursor is a position in the event stream. Events are ordered by transaction, and within a

@@ -19,7 +19,7 @@ var ErrNoSecret = errors.New("submit: no such secret")
 
 // A Secret describes a stored secret. No operation returns a secret's value.
 type Secret struct {
-	Name    string    `json:"name"`
+	Name    string    `json:"name"`             // the name by which tasks refer to the secret
 	Owner   string    `json:"owner,omitempty"`  // empty for a shared secret
 	Updated time.Time `json:"updated,omitzero"` // zero if the server does not reveal the time to this client
 }

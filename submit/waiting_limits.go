@@ -18,12 +18,12 @@ var ErrFull = errors.New("submit: too many waiting tasks")
 
 // A FullError reports that a submit would exceed a limit on waiting tasks. It wraps [ErrFull].
 type FullError struct {
-	Scope   string `json:"scope"`           // "cluster", "queue" or "owner"
+	Scope   string `json:"scope"`           // one of cluster, queue and owner
 	Name    string `json:"name,omitempty"`  // the name of the queue or owner
-	Bytes   bool   `json:"bytes,omitempty"` // the following amounts are bytes instead of tasks
-	Limit   int64  `json:"limit"`
-	Waiting int64  `json:"waiting"`
-	Wanted  int64  `json:"wanted"` // the size of the rejected submit
+	Bytes   bool   `json:"bytes,omitempty"` // the amounts are bytes instead of tasks
+	Limit   int64  `json:"limit"`           // the limit that was reached
+	Waiting int64  `json:"waiting"`         // the amount that is already waiting
+	Wanted  int64  `json:"wanted"`          // the size of the rejected submit
 }
 
 func newFullError(r *backlog.Refusal) *FullError {

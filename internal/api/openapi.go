@@ -24,7 +24,11 @@ type Operation struct {
 
 const apiDescription = `The HTTP API of mw, a distributed task queue. Every master serves it.
 
-Unknown fields and query parameters are errors. Responses may gain fields in later versions.
+Unknown fields and query parameters are errors. Responses may gain fields and enum values in later versions.
+
+To check a task, read its field "state": only "done" means success. The fields "phase", "label" and "group" are derived for display.
+
+Operations with "x-mw-audience" exist for mw's own CLI or web UI. Other clients do not need them.
 
 A response of the type application/x-ndjson has one JSON object per line, and its schema describes one line.
 The last line has the field "end" or "error"; without that line, the response was cut off. Empty lines keep an idle connection open.`
@@ -79,6 +83,10 @@ func (s *schemas) operation(op Operation) object {
 		parameters = append(parameters, parameter)
 	}
 	o := object{"operationId": op.Name, "summary": op.Summary, "description": op.permissions(), "parameters": parameters, "responses": s.responses(op)}
+	if op.Audience != "" {
+		o["x-mw-audience"], o["tags"] = op.Audience, []Audience{op.Audience}
+		o["description"] = fmt.Sprintf("Intended only for mw's %s. %s", strings.ToUpper(string(op.Audience)), op.permissions())
+	}
 	if op.AcceptsTicket() {
 		o["security"] = []object{{"token": []string{}}, {"ticket": []string{}}}
 	}
@@ -110,7 +118,11 @@ func (s *schemas) responses(op Operation) object {
 	case op.Response == nil:
 		success["content"] = object{op.Media: object{}}
 	case op.Item != nil:
-		frame := object{"item": s.of(op.Item), "end": s.of(op.Response), "error": s.of(reflect.TypeFor[Problem]())}
+		frame := object{
+			"item":  described(s.of(op.Item), "The next item of the stream."),
+			"end":   described(s.of(op.Response), "The final value of a complete stream."),
+			"error": described(s.of(reflect.TypeFor[Problem]()), "The error that ended the stream."),
+		}
 		success["content"] = content(MediaStream, object{"type": "object", "properties": frame})
 	case op.Response == reflect.TypeFor[None]():
 		status = http.StatusNoContent

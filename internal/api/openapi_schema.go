@@ -1,13 +1,15 @@
 package api
 
 import (
+	"cmp"
+	_ "embed"
 	"encoding"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"path"
 	"reflect"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/mwqueue/mw/task"
@@ -17,11 +19,31 @@ import (
 type object = map[string]any
 
 // schemas derives JSON Schemas from Go types. Each named struct becomes a component. A field's
-// description comes from its "doc" tag.
+// description comes from its "doc" tag, or else from its comment.
 type schemas struct {
 	components object
 	names      map[reflect.Type]string
 	undefined  []string // types with their own JSON encoding that customSchema lacks
+}
+
+//go:embed field_comments.gen.txt
+var fieldCommentLines string
+
+// fieldComments maps a key such as "ops.Task.phase" to the comment of that field.
+var fieldComments = sync.OnceValue(func() map[string]string {
+	comments := make(map[string]string)
+	for line := range strings.Lines(fieldCommentLines) {
+		key, text, _ := strings.Cut(strings.TrimSpace(line), " ")
+		comments[key] = text
+	}
+	return comments
+})
+
+// described puts text before the schema's own description, which explains the format.
+func described(schema object, text string) object {
+	format, _ := schema["description"].(string)
+	schema["description"] = strings.TrimSpace(text + " " + format)
+	return schema
 }
 
 func ofType(names ...string) object {
@@ -43,7 +65,8 @@ func (s *schemas) customSchema(t reflect.Type) object {
 	case Duration, task.Duration, time.Duration:
 		return object{"type": []string{"string", "number"}, "description": `A duration such as "1m30s", or a number of seconds.`}
 	case task.Tail, task.Stdin:
-		binary := object{"type": "object", "properties": object{"base64": ofType("string")}, "required": []string{"base64"}}
+		encoded := described(ofType("string"), "The bytes in standard base64.")
+		binary := object{"type": "object", "properties": object{"base64": encoded}, "required": []string{"base64"}}
 		return object{"anyOf": []object{ofType("string"), binary}, "description": "Text, or bytes in base64."}
 	case []*float64:
 		return listOf(ofType("number", "null"))
@@ -82,7 +105,7 @@ func (s *schemas) of(t reflect.Type) object {
 	case reflect.Bool:
 		return ofType("boolean")
 	case reflect.String:
-		return ofType("string")
+		return stringSchema(typeEnum(t))
 	case reflect.Float32, reflect.Float64:
 		return ofType("number")
 	case reflect.Slice:
@@ -132,17 +155,19 @@ func (s *schemas) structSchema(t reflect.Type) object {
 			if !f.IsExported() || name == "-" || properties[name] != nil {
 				continue
 			}
-			schema := maps.Clone(s.of(f.Type))
+			key := level[0].String() + "." + name
+			doc := cmp.Or(f.Tag.Get("doc"), fieldComments()[key])
+			schema := s.of(f.Type)
+			if values := fieldEnum(key, doc); values != nil && schema["type"] == "string" {
+				schema = stringSchema(values)
+			}
 			if !strings.Contains(options, "omit") {
 				required = append(required, name)
 				if kind := f.Type.Kind(); kind == reflect.Slice || kind == reflect.Map || kind == reflect.Pointer {
 					schema = anyOf(schema, ofType("null"))
 				}
 			}
-			if doc := f.Tag.Get("doc"); doc != "" {
-				schema["description"] = doc
-			}
-			properties[name] = schema
+			properties[name] = described(schema, doc)
 		}
 	}
 	schema := object{"type": "object", "properties": properties}

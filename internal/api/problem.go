@@ -23,8 +23,8 @@ import (
 // A Problem is an error in the format of RFC 9457.
 type Problem struct {
 	Type   string `json:"type" doc:"\"urn:mw:problem:\" followed by the code."`
-	Title  string `json:"title"`
-	Status int    `json:"status"`
+	Title  string `json:"title"`  // The code in words.
+	Status int    `json:"status"` // The HTTP status code.
 	Detail string `json:"detail" doc:"A message for people. Its wording may change."`
 
 	Code   string   `json:"code" doc:"A stable name for the kind of error, such as \"no_task\"."`
@@ -36,24 +36,26 @@ type Problem struct {
 	Schedule string  `json:"schedule,omitempty" doc:"The schedule whose task is still running."`
 
 	Full        *submit.FullError `json:"full,omitempty" doc:"The limit on waiting tasks that was reached."`
-	Partial     *Partial          `json:"partial,omitempty"`
-	Unreachable *Unreachable      `json:"unreachable,omitempty" doc:"Created holds the tasks that a failed submit created anyway, in the order of the request. The"`
+	Partial     *Partial          `json:"partial,omitempty"`     // Set if a part of the output is lost.
+	Unreachable *Unreachable      `json:"unreachable,omitempty"` // Set if a worker did not respond.
+
+	// Created holds the tasks that a failed submit created anyway, in the order of the request. The
 	// ID of a task that was not created is empty.
 	Created []ops.Ref `json:"created,omitempty"`
 }
 
 // Partial describes an output of which a part is lost.
 type Partial struct {
-	Stream submit.Stream `json:"stream"`
-	Got    int64         `json:"got"`
+	Stream submit.Stream `json:"stream"` // The incomplete stream.
+	Got    int64         `json:"got"`    // The number of bytes that were available.
 	Total  int64         `json:"total" doc:"Negative if unknown."`
-	Reason string        `json:"reason"`
+	Reason string        `json:"reason"` // Why the rest is missing.
 }
 
 // Unreachable describes a worker to which the master cannot connect.
 type Unreachable struct {
-	Addr   string `json:"addr"`
-	Reason string `json:"reason"`
+	Addr   string `json:"addr"`   // The worker's address.
+	Reason string `json:"reason"` // Why the connection failed.
 }
 
 // These errors come from the API itself.

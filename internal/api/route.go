@@ -48,6 +48,9 @@ type Route struct {
 	Path    string // a pattern of [net/http.ServeMux]
 	Summary string
 
+	// Audience is set if the route exists only for one of mw's own front ends.
+	Audience Audience
+
 	// Role is the role that the caller must include. If it is empty, any valid token is accepted.
 	Role auth.Role
 
@@ -65,6 +68,15 @@ type Route struct {
 	Media   string // the media type of a [Download]
 	MaxBody int64  // the maximum size of the request's body; default: [DefaultMaxBody]
 }
+
+// An Audience is a front end that has routes of its own. Those routes stay compatible like all others.
+type Audience string
+
+// These are the audiences.
+const (
+	ForCLI Audience = "cli"
+	ForUI  Audience = "ui"
+)
 
 // AcceptsTicket reports whether a [Ticket] can replace the token. Only downloads of a task's data accept it.
 func (r Route) AcceptsTicket() bool { return r.Method == "GET" && r.Media != "" && r.Own }

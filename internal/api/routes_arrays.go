@@ -27,11 +27,11 @@ var (
 		Summary: "Group an array's failed elements by cause",
 	}
 	GetElementValues = Call[ValuesQuery, ElementValues]{
-		Name: "getElementValues", Method: "GET", Path: "/v1/tasks/{id}/elements/values", Role: auth.User, Own: true,
+		Name: "getElementValues", Method: "GET", Path: "/v1/tasks/{id}/elements/values", Role: auth.User, Own: true, Audience: ForCLI,
 		Summary: "Get the values of consecutive elements as text",
 	}
 	SelectElements = Call[ElementQuery, Selection]{
-		Name: "selectElements", Method: "POST", Path: "/v1/tasks/{id}/elements/select", Role: auth.Viewer, MaxBody: MaxBatchBody,
+		Name: "selectElements", Method: "POST", Path: "/v1/tasks/{id}/elements/select", Role: auth.Viewer, MaxBody: MaxBatchBody, Audience: ForCLI,
 		Summary: "Find the positions of elements by number or state",
 	}
 	LookupElements = Call[ElementQuery, ops.ElementList]{
@@ -73,7 +73,7 @@ type ElementQuery struct {
 // An ElementFilter selects elements by one of its first two fields.
 type ElementFilter struct {
 	Select    List       `json:"select,omitempty" doc:"Element numbers, ranges such as 10-20, or states such as failed."`
-	Positions *Positions `json:"positions,omitempty"`
+	Positions *Positions `json:"positions,omitempty"` // Ranges of zero-based positions, each as [first, last].
 	ByState   bool       `json:"by_state,omitempty" doc:"The positions come from a selection by state."`
 
 	Changes []retries.Changes `json:"changes,omitempty" doc:"New settings, only for a retry."`
@@ -82,9 +82,9 @@ type ElementFilter struct {
 // A Selection is a set of elements of one array.
 type Selection struct {
 	ops.Ref
-	Shape     task.Array `json:"shape"`
-	Positions Positions  `json:"positions"`
-	ByState   bool       `json:"by_state,omitempty"`
+	Shape     task.Array `json:"shape"`              // The array's size and numbering.
+	Positions Positions  `json:"positions"`          // Ranges of zero-based positions, each as [first, last].
+	ByState   bool       `json:"by_state,omitempty"` // The elements were selected only by state.
 }
 
 // NewSelection converts a selection to its JSON form.
@@ -129,20 +129,20 @@ const MaxValues = 256
 
 // ElementValues holds the texts that replace {} in the commands of consecutive elements.
 type ElementValues struct {
-	Values []task.Tail `json:"values"`
+	Values []task.Tail `json:"values"` // The text that replaces {} in each element's command.
 }
 
 // An ElementLogEntry is the start of an element's output, or a piece of that output. An element's
 // stdout comes before its stderr.
 type ElementLogEntry struct {
-	Element *ops.ElementOutput `json:"element,omitempty"`
-	Stream  submit.Stream      `json:"stream,omitempty"`
-	Data    []byte             `json:"data,omitempty"`
+	Element *ops.ElementOutput `json:"element,omitempty"` // The output that follows belongs to this element.
+	Stream  submit.Stream      `json:"stream,omitempty"`  // The stream that the data belongs to.
+	Data    []byte             `json:"data,omitempty"`    // The next piece of output.
 }
 
 // MissingOutputs lists the elements that ran, but whose output no worker provided.
 type MissingOutputs struct {
-	Missing Positions `json:"missing"`
+	Missing Positions `json:"missing"` // The positions of the elements whose output no worker provided.
 	Cause   *Problem  `json:"cause,omitempty" doc:"Set if a worker could not be queried."`
 }
 
@@ -154,23 +154,23 @@ type FollowQuery struct {
 
 // FinishedElements lists elements that have finished.
 type FinishedElements struct {
-	Positions Positions `json:"positions"`
+	Positions Positions `json:"positions"` // Ranges of zero-based positions, each as [first, last].
 }
 
 // Spans lists finished elements with their states.
 type Spans struct {
-	Spans []Span `json:"spans"`
+	Spans []Span `json:"spans"` // Ranges of finished elements.
 }
 
 // A Span is a range of positions with the same final state.
 type Span struct {
-	First int         `json:"first"`
-	Last  int         `json:"last"`
-	State task.Status `json:"state"`
+	First int         `json:"first"` // The zero-based position of the first element.
+	Last  int         `json:"last"`  // The position of the last element, inclusive.
+	State task.Status `json:"state"` // The final state of these elements.
 }
 
 // An ElementReport is the result of an operation for one range of elements.
 type ElementReport struct {
 	ID    string   `json:"id" doc:"A text such as 42.7 or 42.10-20."`
-	Error *Problem `json:"error,omitempty"`
+	Error *Problem `json:"error,omitempty"` // Set if the operation failed for these elements.
 }

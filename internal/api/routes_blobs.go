@@ -60,12 +60,12 @@ type Pin struct {
 
 // Pinned holds the value for the field inputs.namespace of a stored spec.
 type Pinned struct {
-	Namespace string `json:"namespace"`
+	Namespace string `json:"namespace"` // The value for inputs.namespace in a stored spec.
 }
 
 // Refs lists blobs.
 type Refs struct {
-	Refs []blob.Ref `json:"refs"`
+	Refs []blob.Ref `json:"refs"` // Blob references, each as <SHA-256 in hex>-<size>.
 }
 
 // An InputPath names a blob in the caller's namespace.
@@ -83,6 +83,6 @@ type ElementFilesQuery struct {
 
 // A FileEntry is a file, or the next piece of the previous file's content.
 type FileEntry struct {
-	File *File  `json:"file,omitempty"`
-	Data []byte `json:"data,omitempty"`
+	File *File  `json:"file,omitempty"` // Starts a new file.
+	Data []byte `json:"data,omitempty"` // The next piece of the current file.
 }

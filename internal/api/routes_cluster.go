@@ -16,7 +16,7 @@ var (
 		Summary: "Summarize the servers, masters, workers and backlog",
 	}
 	GetOverview = Call[None, ops.Overview]{
-		Name: "getOverview", Method: "GET", Path: "/v1/cluster/overview", Role: auth.Viewer,
+		Name: "getOverview", Method: "GET", Path: "/v1/cluster/overview", Role: auth.Viewer, Audience: ForCLI,
 		Summary: "Get the tasks, workers and queues for a dashboard",
 	}
 	ListServers = Call[None, Servers]{
@@ -24,7 +24,7 @@ var (
 		Summary: "List the coordination servers",
 	}
 	GetMaster = Call[None, Master]{
-		Name: "getMaster", Method: "GET", Path: "/v1/cluster/master", Role: auth.Viewer,
+		Name: "getMaster", Method: "GET", Path: "/v1/cluster/master", Role: auth.Viewer, Audience: ForCLI,
 		Summary: "Check whether a master is active",
 	}
 	ListEvents = Download[EventQuery]{
@@ -137,12 +137,12 @@ type Named[T any] struct {
 
 // Servers lists the coordination servers.
 type Servers struct {
-	Servers []ops.Server `json:"servers"`
+	Servers []ops.Server `json:"servers"` // The coordination servers.
 }
 
 // Master reports whether a master is active.
 type Master struct {
-	Active bool `json:"active"`
+	Active bool `json:"active"` // The cluster has an active master.
 }
 
 // An EventQuery selects a part of the event stream.
@@ -166,29 +166,29 @@ const (
 
 // Workers lists the workers.
 type Workers struct {
-	Workers []ops.Worker `json:"workers"`
+	Workers []ops.Worker `json:"workers"` // One entry per worker instance.
 }
 
 // Drained lists the worker instances that were drained or undrained.
 type Drained struct {
-	Workers []ops.DrainResult `json:"workers"`
+	Workers []ops.DrainResult `json:"workers"` // The instances that were drained or undrained.
 }
 
 // Queues lists the queues.
 type Queues struct {
-	Queues  []ops.QueueInfo `json:"queues"`
+	Queues  []ops.QueueInfo `json:"queues"` // The queues with their settings and task counts.
 	Counted bool            `json:"counted" doc:"False if no master provided the task counts."`
 }
 
 // Limits lists the limits.
 type Limits struct {
-	Limits  []ops.Limit `json:"limits"`
+	Limits  []ops.Limit `json:"limits"` // The concurrency limits and rate limits.
 	Counted bool        `json:"counted" doc:"False if no master provided the usage."`
 }
 
 // Schedules lists the schedules.
 type Schedules struct {
-	Schedules []ops.Schedule `json:"schedules"`
+	Schedules []ops.Schedule `json:"schedules"` // The cluster's recurring tasks.
 }
 
 // A ScheduleRequest defines a recurring task. Exactly one of "task", "workflow" and "spec" is required.
@@ -198,14 +198,14 @@ type ScheduleRequest struct {
 	Overlap  string       `json:"overlap,omitempty" doc:"What happens while the previous task is unfinished: skip, queue or replace."`
 	Missed   string       `json:"missed,omitempty" doc:"What happens to overdue runs: run_once or skip."`
 	Jitter   Duration     `json:"jitter,omitempty" doc:"Delay each run by a random time of up to this duration."`
-	Workflow *Workflow    `json:"workflow,omitempty"`
-	Task     *TaskRequest `json:"task,omitempty"`
+	Workflow *Workflow    `json:"workflow,omitempty"` // The workflow that each run submits.
+	Task     *TaskRequest `json:"task,omitempty"`     // The task that each run submits.
 	Spec     *task.Spec   `json:"spec,omitempty" doc:"The task in its stored form."`
 }
 
 // Replaced holds the previous schedule, if there was a different one.
 type Replaced struct {
-	Replaced *ops.Schedule `json:"replaced,omitempty"`
+	Replaced *ops.Schedule `json:"replaced,omitempty"` // The previous schedule, if it was different.
 }
 
 // A Pause sets how long a schedule is paused.
@@ -215,10 +215,10 @@ type Pause struct {
 
 // Tokens lists the tokens.
 type Tokens struct {
-	Tokens []auth.Token `json:"tokens"`
+	Tokens []auth.Token `json:"tokens"` // The tokens, without their secrets.
 }
 
 // A NewToken holds the secret of a new token. It cannot be read again.
 type NewToken struct {
-	Token string `json:"token"`
+	Token string `json:"token"` // The bearer token. It cannot be read again.
 }

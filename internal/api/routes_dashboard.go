@@ -14,19 +14,19 @@ import (
 // These routes serve dashboards such as the web UI. The size of their responses is bounded.
 var (
 	SearchTasks = Call[SearchQuery, dashboard.SearchResult]{
-		Name: "searchTasks", Method: "GET", Path: "/v1/tasks/search", Role: auth.Viewer,
+		Name: "searchTasks", Method: "GET", Path: "/v1/tasks/search", Role: auth.Viewer, Audience: ForUI,
 		Summary: "Search and count tasks, and get one page of summaries",
 	}
 	GetMetrics = Call[MetricsQuery, dashboard.Metrics]{
-		Name: "getMetrics", Method: "GET", Path: "/v1/cluster/metrics", Role: auth.Viewer,
+		Name: "getMetrics", Method: "GET", Path: "/v1/cluster/metrics", Role: auth.Viewer, Audience: ForUI,
 		Summary: "Get the backlog, throughput, failures and waiting times over a period",
 	}
 	GetTimeline = Call[TimelineQuery, dashboard.Timeline]{
-		Name: "getTimeline", Method: "GET", Path: "/v1/cluster/timeline", Role: auth.Viewer,
+		Name: "getTimeline", Method: "GET", Path: "/v1/cluster/timeline", Role: auth.Viewer, Audience: ForUI,
 		Summary: "Get the attempts of each worker over a period",
 	}
 	ListProblems = Call[None, dashboard.ClusterProblems]{
-		Name: "listProblems", Method: "GET", Path: "/v1/cluster/problems", Role: auth.Viewer,
+		Name: "listProblems", Method: "GET", Path: "/v1/cluster/problems", Role: auth.Viewer, Audience: ForUI,
 		Summary: "List the current problems of the cluster, and recent failures",
 	}
 	ListMasters = Call[None, ops.Masters]{
@@ -34,23 +34,23 @@ var (
 		Summary: "List the active master and its standbys",
 	}
 	SearchWorkers = Call[WorkerQuery, dashboard.WorkerPage]{
-		Name: "searchWorkers", Method: "GET", Path: "/v1/cluster/workers", Role: auth.Viewer,
+		Name: "searchWorkers", Method: "GET", Path: "/v1/cluster/workers", Role: auth.Viewer, Audience: ForUI,
 		Summary: "Get one page of workers with their load and recent failures",
 	}
 	SearchSchedules = Call[ScheduleQuery, SchedulePage]{
-		Name: "searchSchedules", Method: "GET", Path: "/v1/cluster/schedules", Role: auth.Viewer,
+		Name: "searchSchedules", Method: "GET", Path: "/v1/cluster/schedules", Role: auth.Viewer, Audience: ForUI,
 		Summary: "Get one page of schedules",
 	}
 	GetGraph = Call[GraphQuery, dashboard.WorkflowGraph]{
-		Name: "getGraph", Method: "GET", Path: "/v1/tasks/{id}/graph", Role: auth.Viewer,
+		Name: "getGraph", Method: "GET", Path: "/v1/tasks/{id}/graph", Role: auth.Viewer, Audience: ForUI,
 		Summary: "Get a workflow's graph and one page of its steps",
 	}
 	ListRuns = Call[RunsQuery, dashboard.RunGrid]{
-		Name: "listRuns", Method: "GET", Path: "/v1/schedules/{name}/runs", Role: auth.Viewer,
+		Name: "listRuns", Method: "GET", Path: "/v1/schedules/{name}/runs", Role: auth.Viewer, Audience: ForUI,
 		Summary: "Get a schedule's recent runs with the states of their steps",
 	}
 	GetElementMap = Call[ElementMapQuery, dashboard.ElementMap]{
-		Name: "getElementMap", Method: "GET", Path: "/v1/tasks/{id}/elements/map", Role: auth.Viewer,
+		Name: "getElementMap", Method: "GET", Path: "/v1/tasks/{id}/elements/map", Role: auth.Viewer, Audience: ForUI,
 		Summary: "Count an array's elements by state, in cells of consecutive elements",
 	}
 	ExportElements = Download[ExportQuery]{
@@ -174,8 +174,8 @@ type ScheduleQuery struct {
 
 // A SchedulePage is one page of schedules.
 type SchedulePage struct {
-	Schedules []ops.Schedule `json:"schedules"`
-	Total     int            `json:"total"`
+	Schedules []ops.Schedule `json:"schedules"` // One page of schedules.
+	Total     int            `json:"total"`     // The number of matches on all pages.
 }
 
 // A GraphQuery selects a workflow and a page of its steps.

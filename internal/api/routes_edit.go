@@ -25,8 +25,8 @@ type TaskEdit struct {
 
 // An EditRequest applies the same new settings to several tasks.
 type EditRequest struct {
-	Edit    task.Edit `json:"edit"`
-	IDs     IDs       `json:"ids"`
+	Edit    task.Edit `json:"edit"` // The new settings.
+	IDs     IDs       `json:"ids"`  // The tasks to change.
 	Matched bool      `json:"matched,omitempty" doc:"True if the IDs come from a list. Finished tasks and tasks of other owners are then skipped without a report."`
 	Wait    Duration  `json:"wait,omitempty" doc:"The longest time to wait for the active master. Default: no limit."`
 }

@@ -91,11 +91,11 @@ type LogQuery struct {
 
 // A LogEntry is a piece of output, the start of an attempt, or a warning.
 type LogEntry struct {
-	Stream submit.Stream `json:"stream,omitempty"`
-	Data   []byte        `json:"data,omitempty"`
+	Stream submit.Stream `json:"stream,omitempty"` // The stream that the data belongs to.
+	Data   []byte        `json:"data,omitempty"`   // The next piece of output.
 
 	Attempt int    `json:"attempt,omitempty" doc:"The output that follows belongs to this attempt."`
-	Worker  string `json:"worker,omitempty"`
+	Worker  string `json:"worker,omitempty"` // The worker instance that runs the attempt.
 
 	Unreachable *Unreachable `json:"unreachable,omitempty" doc:"The worker does not respond, so its output is delayed."`
 }
@@ -116,11 +116,11 @@ type FileQuery struct {
 
 // A File is an entry of a task's scratch directory.
 type File struct {
-	Path     task.Tail `json:"path"`
+	Path     task.Tail `json:"path"` // Relative to the scratch directory.
 	Type     string    `json:"type" doc:"One of file, directory and link."`
-	Size     int64     `json:"size"`
+	Size     int64     `json:"size"` // In bytes.
 	Mode     uint32    `json:"mode" doc:"The permission bits."`
-	Modified time.Time `json:"modified"`
+	Modified time.Time `json:"modified"` // The modification time.
 	Link     task.Tail `json:"link,omitempty" doc:"The target of a symbolic link."`
 	HardLink task.Tail `json:"hard_link,omitempty" doc:"Another path of the same file."`
 }

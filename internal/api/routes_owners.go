@@ -27,7 +27,7 @@ var (
 
 // Owners lists the owners.
 type Owners struct {
-	Owners  []owners.State `json:"owners"`
+	Owners  []owners.State `json:"owners"`  // The owners with their usage and limits.
 	Counted bool           `json:"counted"` // False if no master provided the task counts and the usage.
 }
 
@@ -41,5 +41,5 @@ type AuditQuery struct {
 
 // AuditEntries lists entries of the audit log, oldest first.
 type AuditEntries struct {
-	Entries []audit.Entry `json:"entries"`
+	Entries []audit.Entry `json:"entries"` // The entries, oldest first.
 }

@@ -43,16 +43,16 @@ var ErrLeaseExpired = errors.New("the worker is not registered, or its lease has
 
 // A WorkerRequest describes a remote worker.
 type WorkerRequest struct {
-	Name     string            `json:"name"`
+	Name     string            `json:"name"` // The worker's name, from which the instance name is derived.
 	Slots    int               `json:"slots,omitempty" doc:"The number of jobs that run concurrently. Default: 1."`
-	Handlers []string          `json:"handlers,omitempty"`
+	Handlers []string          `json:"handlers,omitempty"` // The handlers that the worker can run.
 	Queues   []string          `json:"queues,omitempty" doc:"Default: all queues."`
-	Labels   map[string]string `json:"labels,omitempty"`
-	Offers   map[string]int64  `json:"offers,omitempty"`
+	Labels   map[string]string `json:"labels,omitempty"` // Labels that tasks can require.
+	Offers   map[string]int64  `json:"offers,omitempty"` // The amount of each resource that the worker has.
 	TTL      Duration          `json:"ttl,omitzero" doc:"The lease's time to live, from 1s to 1h. Default: 40s."`
-	Host     string            `json:"host,omitempty"`
-	PID      int               `json:"pid,omitempty"`
-	Version  string            `json:"version,omitempty"`
+	Host     string            `json:"host,omitempty"`    // The name of the worker's machine.
+	PID      int               `json:"pid,omitempty"`     // The worker's process ID.
+	Version  string            `json:"version,omitempty"` // The version of the worker's software.
 }
 
 // A WorkerLease is the result of a registration.
@@ -71,27 +71,27 @@ type Heartbeat struct {
 
 // JobOutput is the latest output of a running job.
 type JobOutput struct {
-	ID     string     `json:"id"`
-	Stdout OutputTail `json:"stdout,omitzero"`
-	Stderr OutputTail `json:"stderr,omitzero"`
+	ID     string     `json:"id"`              // The job's ID.
+	Stdout OutputTail `json:"stdout,omitzero"` // The end of the standard output so far.
+	Stderr OutputTail `json:"stderr,omitzero"` // The end of the standard error so far.
 }
 
 // An OutputTail is the end of an output stream.
 type OutputTail struct {
-	Data   task.Tail `json:"data"`
+	Data   task.Tail `json:"data"` // The last bytes of the stream.
 	Offset int64     `json:"offset,omitempty" doc:"The number of bytes that will precede the data in the job's report, or -1 if that is unknown."`
 }
 
 // JobProgress is the progress of a running job.
 type JobProgress struct {
-	ID   string  `json:"id"`
+	ID   string  `json:"id"` // The job's ID.
 	Part float64 `json:"part" doc:"The completed fraction, from 0 to 1."`
-	Text string  `json:"text,omitempty"`
+	Text string  `json:"text,omitempty"` // A one-line status message.
 }
 
 // A DrainState describes an operator's request to drain the worker.
 type DrainState struct {
-	Draining bool     `json:"draining"`
+	Draining bool     `json:"draining"` // An operator has drained the worker.
 	StopIn   *float64 `json:"stop_in,omitempty" doc:"The seconds until the worker must interrupt its jobs."`
 
 	Substitute bool `json:"substitute,omitempty" doc:"Another worker can run this worker's tasks. It is set only for a draining worker that has lent slots."`
@@ -99,7 +99,7 @@ type DrainState struct {
 
 // A Fetch asks for jobs.
 type Fetch struct {
-	Reports  []JobReport `json:"reports,omitempty"`
+	Reports  []JobReport `json:"reports,omitempty"` // The outcomes of finished jobs.
 	Held     []string    `json:"held,omitempty" doc:"The IDs of all received jobs whose reports are neither acknowledged nor in this request."`
 	Stopping []string    `json:"stopping,omitempty" doc:"The held jobs that an earlier response has listed in stop."`
 	Max      int         `json:"max,omitempty" doc:"The maximum number of new jobs. With 0, the request waits only for cancellations."`
@@ -108,36 +108,36 @@ type Fetch struct {
 
 // Fetched is the response to a [Fetch].
 type Fetched struct {
-	Jobs []Job     `json:"jobs"`
-	Stop []JobStop `json:"stop"`
+	Jobs []Job     `json:"jobs"` // New jobs to run.
+	Stop []JobStop `json:"stop"` // Held jobs that the worker must stop.
 	Reported
 }
 
 // A JobStop instructs the worker to stop a job.
 type JobStop struct {
-	ID     string `json:"id"`
+	ID     string `json:"id"` // The job's ID.
 	Reason string `json:"reason" doc:"\"cancelled\" or \"revoked\"."`
 }
 
 // A Job is one attempt of a task.
 type Job struct {
 	ID             string            `json:"id" doc:"An opaque string that identifies the attempt."`
-	Task           task.ID           `json:"task"`
-	Attempt        int               `json:"attempt"`
+	Task           task.ID           `json:"task"`    // The ID of the task to run.
+	Attempt        int               `json:"attempt"` // The attempt's number, starting at 1.
 	Fence          int64             `json:"fence" doc:"The fencing token."`
 	IdempotencyKey string            `json:"idempotency_key" doc:"The same in every attempt of the task."`
-	Handler        string            `json:"handler"`
-	Payload        json.RawMessage   `json:"payload,omitempty"`
-	Name           string            `json:"name,omitempty"`
-	Queue          string            `json:"queue"`
-	Owner          string            `json:"owner,omitempty"`
+	Handler        string            `json:"handler"`           // The name of the function to call.
+	Payload        json.RawMessage   `json:"payload,omitempty"` // The handler's input.
+	Name           string            `json:"name,omitempty"`    // The task's display name.
+	Queue          string            `json:"queue"`             // The task's queue.
+	Owner          string            `json:"owner,omitempty"`   // The user whom the task belongs to.
 	Workflow       task.ID           `json:"workflow,omitempty" doc:"The workflow of which the task is a step."`
 	Step           string            `json:"step,omitempty" doc:"The step's name."`
 	CPUs           int               `json:"cpus,omitempty" doc:"The number of slots that the job occupies. Default: 1."`
-	Env            map[string]string `json:"env,omitempty"`
-	Secrets        map[string]string `json:"secrets,omitempty"`
-	Labels         map[string]string `json:"labels,omitempty"`
-	ScheduledAt    time.Time         `json:"scheduled_at,omitzero"`
+	Env            map[string]string `json:"env,omitempty"`         // The task's environment variables.
+	Secrets        map[string]string `json:"secrets,omitempty"`     // The values of the task's secrets, by variable.
+	Labels         map[string]string `json:"labels,omitempty"`      // The task's metadata.
+	ScheduledAt    time.Time         `json:"scheduled_at,omitzero"` // The time for which a schedule submitted the run.
 	Timeout        float64           `json:"timeout,omitempty" doc:"The time limit in seconds, from the job's start."`
 	ExpiresIn      float64           `json:"expires_in,omitempty" doc:"The seconds until the task expires, from this response."`
 
@@ -151,7 +151,7 @@ type Job struct {
 
 // An EndedTask describes a finished task to its hook.
 type EndedTask struct {
-	Handler string          `json:"handler,omitempty"`
+	Handler string          `json:"handler,omitempty"` // The finished task's handler.
 	Payload json.RawMessage `json:"payload,omitempty" doc:"Absent for a job array, or if the payload is not stored."`
 	Error   string          `json:"error,omitempty" doc:"The last attempt's error."`
 	Stderr  task.Tail       `json:"stderr,omitempty" doc:"The end of the last attempt's stderr."`
@@ -159,32 +159,32 @@ type EndedTask struct {
 
 // A DependencyResult is the result of one dependency of a job.
 type DependencyResult struct {
-	Task     task.ID            `json:"task"`
+	Task     task.ID            `json:"task"` // The dependency's ID.
 	Name     string             `json:"name,omitempty" doc:"The name of the step or task."`
-	Result   task.Tail          `json:"result,omitempty"`
+	Result   task.Tail          `json:"result,omitempty"` // The result of a dependency that is not an array.
 	Array    bool               `json:"array,omitempty" doc:"The dependency is a job array or a fan-out."`
 	Elements []JobElementResult `json:"elements,omitempty" doc:"The elements of an array that have a result, in order. For after-each, only the element with the job's index."`
 }
 
 // A JobElementResult is the result of one element of a dependency.
 type JobElementResult struct {
-	Index  int       `json:"index"`
-	Result task.Tail `json:"result"`
+	Index  int       `json:"index"`  // The element's number.
+	Result task.Tail `json:"result"` // The data that the element returned.
 }
 
 // Reports holds the outcomes of jobs.
 type Reports struct {
-	Reports []JobReport `json:"reports"`
+	Reports []JobReport `json:"reports"` // The outcomes of finished jobs.
 }
 
 // A JobReport is the outcome of a job.
 type JobReport struct {
-	ID         string    `json:"id"`
+	ID         string    `json:"id"` // The job's ID.
 	Outcome    string    `json:"outcome" doc:"One of done, failed, snoozed, timed_out, expired, cancelled, interrupted and returned."`
 	Result     Result    `json:"result,omitempty" doc:"Text, bytes in base64, or any other JSON value. At most 64 MiB. Without a blob store, at most 64 KiB, or 1 KiB for an array element."`
-	Error      string    `json:"error,omitempty"`
+	Error      string    `json:"error,omitempty"` // Why the job failed.
 	Stdout     task.Tail `json:"stdout,omitempty" doc:"The complete output. Without a blob store, only its end is stored."`
-	Stderr     task.Tail `json:"stderr,omitempty"`
+	Stderr     task.Tail `json:"stderr,omitempty"` // The standard error, which is stored like stdout.
 	Took       Duration  `json:"took,omitzero" doc:"The run time."`
 	Permanent  bool      `json:"permanent,omitempty" doc:"The failure must not be retried."`
 	RetryAfter Duration  `json:"retry_after,omitzero" doc:"The delay before a failed or snoozed task runs again."`

@@ -17,7 +17,7 @@ var (
 		Summary: "Wait until a task and the retries that it needs have finished",
 	}
 	DistinctTasks = Stream[ListQuery, TaskIDs, None]{
-		Name: "distinctTasks", Method: "GET", Path: "/v1/tasks/distinct", Role: auth.Viewer,
+		Name: "distinctTasks", Method: "GET", Path: "/v1/tasks/distinct", Role: auth.Viewer, Audience: ForCLI,
 		Summary: "Stream the IDs of matching tasks, without the tasks that retries have replaced",
 	}
 	ReadMergedResults = Stream[ElementQuery, ops.ElementResult, None]{

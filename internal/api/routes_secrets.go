@@ -28,7 +28,7 @@ var (
 		Summary: "Remove a shared secret",
 	}
 	GetEnvironmentKey = Call[None, EnvironmentKey]{
-		Name: "getEnvironmentKey", Method: "GET", Path: "/v1/environment-key", Role: auth.User,
+		Name: "getEnvironmentKey", Method: "GET", Path: "/v1/environment-key", Role: auth.User, Audience: ForCLI,
 		Summary: "Get the public key that encrypts the field encrypted_env of a spec",
 	}
 )
@@ -40,7 +40,7 @@ type EnvironmentKey struct {
 
 // Secrets lists secrets.
 type Secrets struct {
-	Secrets []submit.Secret `json:"secrets"`
+	Secrets []submit.Secret `json:"secrets"` // The secrets, without their values.
 }
 
 // A SecretValue is the new value of a secret.

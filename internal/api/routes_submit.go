@@ -20,19 +20,19 @@ var (
 		Summary: "Submit one task, or a list of independent tasks",
 	}
 	SubmitSpecs = Call[Submission[Specs], Submitted]{
-		Name: "submitSpecs", Method: "POST", Path: "/v1/specs", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody,
+		Name: "submitSpecs", Method: "POST", Path: "/v1/specs", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody, Audience: ForCLI,
 		Summary: "Submit independent tasks in their stored form",
 	}
 	SubmitArraySpec = Call[Submission[ArraySpec], Selection]{
-		Name: "submitArraySpec", Method: "POST", Path: "/v1/specs/array", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody,
+		Name: "submitArraySpec", Method: "POST", Path: "/v1/specs/array", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody, Audience: ForCLI,
 		Summary: "Submit a job array in its stored form",
 	}
 	SubmitGroup = Call[Submission[Group], Submitted]{
-		Name: "submitGroup", Method: "POST", Path: "/v1/specs/group", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody,
+		Name: "submitGroup", Method: "POST", Path: "/v1/specs/group", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody, Audience: ForCLI,
 		Summary: "Submit an atomic group of tasks in their stored form",
 	}
 	ResolveDependencies = Call[Body[Dependencies], ResolvedDependencies]{
-		Name: "resolveDependencies", Method: "POST", Path: "/v1/specs/dependencies", Role: auth.User, MaxBody: MaxBatchBody,
+		Name: "resolveDependencies", Method: "POST", Path: "/v1/specs/dependencies", Role: auth.User, MaxBody: MaxBatchBody, Audience: ForCLI,
 		Summary: "Convert names and idempotency keys to the dependencies of a stored spec",
 	}
 	FindKey = Call[KeyQuery, ops.Ref]{
@@ -55,12 +55,12 @@ type Submitted struct {
 
 // Specs lists tasks in their stored form.
 type Specs struct {
-	Specs []task.Spec `json:"specs"`
+	Specs []task.Spec `json:"specs"` // The tasks in their stored form.
 }
 
 // An ArraySpec is a task in its stored form, with the elements that it has if it is a job array.
 type ArraySpec struct {
-	Spec   task.Spec `json:"spec"`
+	Spec   task.Spec `json:"spec"` // The task in its stored form.
 	Values [][]byte  `json:"values,omitempty" doc:"The compressed blocks of element values."`
 	Chosen Positions `json:"chosen,omitempty" doc:"The elements to run. Default: all."`
 }
@@ -82,7 +82,7 @@ func (a ArraySpec) Elements() (submit.Elements, error) {
 // A Group is a workflow in its stored form.
 type Group struct {
 	Key     string   `json:"key,omitempty" doc:"The workflow's idempotency key. It overrides the header."`
-	Members []Member `json:"members"`
+	Members []Member `json:"members"` // The tasks to create atomically.
 }
 
 // NewGroup converts a workflow to its JSON form.
@@ -110,25 +110,25 @@ func (g Group) Tasks() ([]submit.Member, error) {
 
 // A Member is one task of a [Group].
 type Member struct {
-	Name string `json:"name"`
+	Name string `json:"name"` // The task's name within the group.
 	ArraySpec
-	After []MemberAfter `json:"after,omitempty"`
+	After []MemberAfter `json:"after,omitempty"` // Dependencies on other members.
 }
 
 // A MemberAfter is a dependency on another member of the group.
 type MemberAfter struct {
 	Member int         `json:"member" doc:"An index into the group's members."`
-	If     task.Ending `json:"if,omitempty"`
+	If     task.Ending `json:"if,omitempty"` // The required outcome. Default: done.
 }
 
 // Dependencies lists the tasks that a new task must wait for.
 type Dependencies struct {
-	Dependencies []ops.Dependency `json:"dependencies"`
+	Dependencies []ops.Dependency `json:"dependencies"` // The tasks that the new task must wait for.
 }
 
 // ResolvedDependencies holds the value for the "after" field of a stored spec.
 type ResolvedDependencies struct {
-	After []task.After `json:"after"`
+	After []task.After `json:"after"` // The value for the field "after" of a stored spec.
 }
 
 // A KeyQuery names an idempotency key.

@@ -49,11 +49,11 @@ var (
 		Summary: "Explain why a task is not starting",
 	}
 	GetPendingReason = Call[Body[TaskIDs], ops.Reason]{
-		Name: "getPendingReason", Method: "POST", Path: "/v1/tasks/pending-reason", Role: auth.Viewer,
+		Name: "getPendingReason", Method: "POST", Path: "/v1/tasks/pending-reason", Role: auth.Viewer, Audience: ForCLI,
 		Summary: "Get the main reason why several tasks are waiting",
 	}
 	CountRunning = Call[Body[TaskIDs], Count]{
-		Name: "countRunning", Method: "POST", Path: "/v1/tasks/running", Role: auth.Viewer, MaxBody: MaxBatchBody,
+		Name: "countRunning", Method: "POST", Path: "/v1/tasks/running", Role: auth.Viewer, MaxBody: MaxBatchBody, Audience: ForCLI,
 		Summary: "Count the running tasks and array elements among several tasks",
 	}
 	WaitTasks = Stream[Body[WaitRequest], Waited, Unfinished]{
@@ -93,11 +93,11 @@ var (
 		Summary: "Submit several finished tasks again, and stream one report per task",
 	}
 	RequestCancel = Call[RefQuery, ops.Ref]{
-		Name: "requestCancel", Method: "POST", Path: "/v1/tasks/{id}/cancel-requests", Role: auth.User, Own: true, Status: http.StatusAccepted,
+		Name: "requestCancel", Method: "POST", Path: "/v1/tasks/{id}/cancel-requests", Role: auth.User, Own: true, Status: http.StatusAccepted, Audience: ForCLI,
 		Summary: "Queue a cancel request without waiting for the active master",
 	}
 	AwaitCancel = Stream[CancelRequestPath, None, None]{
-		Name: "awaitCancel", Method: "GET", Path: "/v1/tasks/{id}/cancel-requests/{request}", Role: auth.User, Own: true,
+		Name: "awaitCancel", Method: "GET", Path: "/v1/tasks/{id}/cancel-requests/{request}", Role: auth.User, Own: true, Audience: ForCLI,
 		Summary: "Wait until the active master has carried out a cancel request",
 	}
 )
@@ -173,24 +173,24 @@ func (q ListQuery) Query() (submit.Query, error) {
 
 // TaskIDs names several tasks.
 type TaskIDs struct {
-	IDs IDs `json:"ids"`
+	IDs IDs `json:"ids"` // Tasks, each as 42, "42" or "task-0000000042".
 }
 
 // Tasks is a list of tasks.
 type Tasks struct {
-	Tasks []ops.Task `json:"tasks"`
+	Tasks []ops.Task `json:"tasks"` // The requested tasks that exist.
 }
 
 // A Count is a number of tasks.
 type Count struct {
-	Count int `json:"count"`
+	Count int `json:"count"` // The number of tasks or array elements.
 }
 
 // An Outcome is the final state of a task.
 type Outcome struct {
-	ID       task.ID      `json:"id"`
-	State    task.Status  `json:"state"`
-	Ended    time.Time    `json:"ended"`
+	ID       task.ID      `json:"id"`    // The task's ID.
+	State    task.Status  `json:"state"` // The final state. Only done means success.
+	Ended    time.Time    `json:"ended"` // When the task finished.
 	Attempts int          `json:"attempts" doc:"The number of the last attempt, or 0."`
 	Last     task.Attempt `json:"last,omitzero" doc:"The last attempt."`
 	ExitCode int          `json:"exit_code" doc:"The exit code of \"mw submit\" for this outcome."`
@@ -209,7 +209,7 @@ func (o Outcome) Result() submit.Result {
 
 // A WaitRequest names the tasks to wait for.
 type WaitRequest struct {
-	IDs  IDs       `json:"ids,omitempty"`
+	IDs  IDs       `json:"ids,omitempty"` // The tasks to wait for.
 	Refs []ops.Ref `json:"refs,omitempty" doc:"Tasks as a submit returned them. They follow the tasks in \"ids\"."`
 	Wait *Duration `json:"wait,omitempty" doc:"The longest time to wait. Default: no limit."`
 }
@@ -217,22 +217,24 @@ type WaitRequest struct {
 // Waited reports that a task has finished, or that the server cannot wait for it.
 type Waited struct {
 	Index   int      `json:"index" doc:"The task's position in the request."`
-	ID      task.ID  `json:"id"`
+	ID      task.ID  `json:"id"` // The task's ID.
 	Stamp   string   `json:"stamp,omitempty" doc:"Sent first for an unfinished task that is in \"refs\" without a stamp."`
-	Outcome *Outcome `json:"outcome,omitempty"`
-	Error   *Problem `json:"error,omitempty"`
+	Outcome *Outcome `json:"outcome,omitempty"` // Set if the task has finished.
+	Error   *Problem `json:"error,omitempty"`   // Set if the server cannot wait for the task.
 }
 
 // Unfinished lists the tasks that had not finished when the wait ended.
 type Unfinished struct {
-	Unfinished []task.ID `json:"unfinished"`
+	Unfinished []task.ID `json:"unfinished"` // The tasks that had not finished when the wait ended.
 }
 
 // Targets names the tasks of a bulk operation.
 type Targets struct {
 	Changes retries.Changes `json:"changes,omitzero" doc:"New settings for a retry."`
 
-	IDs IDs `json:"ids" doc:"Matched is true if the IDs come from a list, newest first. Tasks in the wrong state and tasks"`
+	IDs IDs `json:"ids"` // The tasks to apply the operation to.
+
+	// Matched is true if the IDs come from a list, newest first. Tasks in the wrong state and tasks
 	// of other owners are then skipped without a report.
 	Matched bool `json:"matched,omitempty"`
 }
@@ -246,9 +248,9 @@ type ControlRequest struct {
 
 // A TaskReport is the result of a bulk operation for one task.
 type TaskReport struct {
-	ID    task.ID  `json:"id"`
+	ID    task.ID  `json:"id"` // The task that the operation was applied to.
 	Retry *ops.Ref `json:"retry,omitempty" doc:"The new task."`
-	Error *Problem `json:"error,omitempty"`
+	Error *Problem `json:"error,omitempty"` // Set if the operation failed for this task.
 }
 
 // A CancelRequestPath names a task and a request to cancel it.

@@ -35,12 +35,12 @@ var (
 
 // WebhookHosts lists the allowed hosts.
 type WebhookHosts struct {
-	Hosts []string `json:"hosts"`
+	Hosts []string `json:"hosts"` // The hosts that may receive webhooks.
 }
 
 // A WebhookSecret is the key with which a receiver verifies signatures.
 type WebhookSecret struct {
-	Secret string `json:"secret"`
+	Secret string `json:"secret"` // The key with which the receiver verifies signatures.
 }
 
 // A DeliveryQuery filters webhook deliveries.
@@ -52,5 +52,5 @@ type DeliveryQuery struct {
 
 // WebhookDeliveries lists webhook deliveries.
 type WebhookDeliveries struct {
-	Deliveries []outbox.Status `json:"deliveries"`
+	Deliveries []outbox.Status `json:"deliveries"` // Recent deliveries, newest task first.
 }

@@ -16,7 +16,7 @@ var (
 		Summary: "Submit tasks that depend on each other, either all or none",
 	}
 	SubmitWorkflowSpec = Call[Submission[task.Spec], ops.WorkflowRef]{
-		Name: "submitWorkflowSpec", Method: "POST", Path: "/v1/specs/workflow", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody,
+		Name: "submitWorkflowSpec", Method: "POST", Path: "/v1/specs/workflow", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody, Audience: ForCLI,
 		Summary: "Submit a workflow in its stored form",
 	}
 	ResumeTask = Stream[Resume, ops.Rerun, None]{
@@ -31,11 +31,11 @@ var (
 
 // A Workflow is a set of named tasks. Their dependency fields can contain those names.
 type Workflow struct {
-	Name   string                 `json:"name,omitempty"`
+	Name   string                 `json:"name,omitempty"` // The workflow's display name.
 	Key    string                 `json:"key,omitempty" doc:"The workflow's idempotency key. It overrides the header."`
 	Unique string                 `json:"unique,omitempty" doc:"An idempotency key that is in use only while the workflow is unfinished."`
 	Params map[string]Text        `json:"params,omitempty" doc:"Environment variables for all tasks and hooks."`
-	Tasks  map[string]TaskRequest `json:"tasks"`
+	Tasks  map[string]TaskRequest `json:"tasks"` // The steps, by name.
 
 	Debouncing
 	Lineage
@@ -56,7 +56,7 @@ func (w Workflow) Options() TaskRequest {
 
 // SubmittedWorkflow identifies a workflow, and its tasks by name.
 type SubmittedWorkflow struct {
-	ID    task.ID            `json:"id"`
+	ID    task.ID            `json:"id"` // The workflow's ID, which the task routes accept.
 	Tasks map[string]ops.Ref `json:"tasks" doc:"Empty if the unique key matched an existing workflow."`
 }
 
@@ -68,5 +68,5 @@ type Resume struct {
 
 // Steps lists the steps of a workflow, each after its dependencies.
 type Steps struct {
-	Steps []ops.Step `json:"steps"`
+	Steps []ops.Step `json:"steps"` // The steps, each after its dependencies.
 }

@@ -149,19 +149,19 @@ func MergeRanges(ranges []array.Range) (merged []array.Range) {
 
 // An Element is the view of an array element.
 type Element struct {
-	ID       string         `json:"id"`
-	State    string         `json:"state"`
-	Value    string         `json:"value,omitempty"`
-	Exit     *int           `json:"exit,omitempty"`
-	Worker   string         `json:"worker,omitempty"`
+	ID       string         `json:"id"`                 // The array's ID and the element's number.
+	State    string         `json:"state"`              // The element's state. Only done means success.
+	Value    string         `json:"value,omitempty"`    // The text that replaces {} in the command.
+	Exit     *int           `json:"exit,omitempty"`     // The exit code, if there is one.
+	Worker   string         `json:"worker,omitempty"`   // The worker instance of the latest attempt.
 	Progress *task.Progress `json:"progress,omitempty"` // Set while the element is running.
 	Record   *task.Attempt  `json:"record,omitempty"`   // The last attempt, if a worker still has it.
 }
 
 // An ElementList holds the views of selected elements.
 type ElementList struct {
-	Elements []Element `json:"elements"`
-	Warning  string    `json:"warning,omitempty"` // Explains why the Record field of some elements is missing.
+	Elements []Element `json:"elements"`          // The selected elements.
+	Warning  string    `json:"warning,omitempty"` // Explains why the record of some elements is missing.
 }
 
 // Elements returns the selected elements. Use [Selection.Head] to bound the result.
@@ -233,25 +233,23 @@ func valueText(shape task.Array, position int, value json.RawMessage) string {
 
 // An ElementResult is one row of an array's result table.
 type ElementResult struct {
-	ID      string          `json:"id"`
-	Element int             `json:"element"`
-	Value   json.RawMessage `json:"value,omitempty"`
-	State   string          `json:"state"`
-	Exit    *int            `json:"exit,omitempty"`
-	Seconds *float64        `json:"seconds,omitempty"`
-	Worker  string          `json:"worker,omitempty"`
-	Result  task.Tail       `json:"result,omitempty"`
+	ID      string          `json:"id"`                // The array's ID and the element's number.
+	Element int             `json:"element"`           // The element's number.
+	Value   json.RawMessage `json:"value,omitempty"`   // The element's input value.
+	State   string          `json:"state"`             // The element's state. Only done means success.
+	Exit    *int            `json:"exit,omitempty"`    // The exit code, if there is one.
+	Seconds *float64        `json:"seconds,omitempty"` // The run time of the last attempt.
+	Worker  string          `json:"worker,omitempty"`  // The worker instance of the last attempt.
+	Result  task.Tail       `json:"result,omitempty"`  // The data that the element returned.
 
-	// CPUMillis and PeakMemory are as in [task.Attempt]. Needs holds the element's request.
-	CPUMillis  int64        `json:"cpu_ms,omitempty"`
-	PeakMemory int64        `json:"peak_memory,omitempty"`
-	Needs      task.Amounts `json:"needs,omitempty"`
+	CPUMillis  int64        `json:"cpu_ms,omitempty"`      // User and system time, in milliseconds.
+	PeakMemory int64        `json:"peak_memory,omitempty"` // Peak resident memory, in bytes.
+	Needs      task.Amounts `json:"needs,omitempty"`       // The resources that the element requested.
 
 	// ResultMissing is true if the element may have a result that is not available.
 	ResultMissing bool `json:"result_missing,omitempty"`
 
-	// ResultMasked is as in [task.Attempt].
-	ResultMasked bool `json:"result_masked,omitempty"`
+	ResultMasked bool `json:"result_masked,omitempty"` // The worker replaced the value of a secret in the result.
 }
 
 // RecordMissing reports whether the element ran, but no worker provided its exit code and duration.

@@ -32,7 +32,7 @@ type Failures struct {
 	Ways   []FailureGroup `json:"ways"`   // The 100 most common exact causes, in descending order.
 	Others int            `json:"others"` // The number of examined elements that are not in the Ways list.
 
-	Groups    []FailureGroup `json:"groups"`    // Like the Ways list, but causes with the same [FailureKey] are merged.
+	Groups    []FailureGroup `json:"groups"`    // Like the Ways list, but similar causes are merged.
 	Ungrouped int            `json:"ungrouped"` // The number of examined elements that are not in the Groups list.
 
 	Cancelled int `json:"cancelled,omitempty"` // The number of cancelled elements, which also need a retry.
@@ -40,11 +40,11 @@ type Failures struct {
 
 // A FailureGroup holds elements that failed in the same way.
 type FailureGroup struct {
-	Count    int      `json:"count"`
-	How      string   `json:"how"`
-	Exit     int      `json:"exit,omitempty"`
+	Count    int      `json:"count"`              // The number of elements in the group.
+	How      string   `json:"how"`                // How the elements ended, in words.
+	Exit     int      `json:"exit,omitempty"`     // The elements' exit code.
 	Text     string   `json:"text,omitempty"`     // The last line on stderr, with {} for the element's value if the group has several elements.
-	Variants int      `json:"variants,omitempty"` // The number of distinct lines, of which the Text field is one example. Set only in [Failures].Groups.
+	Variants int      `json:"variants,omitempty"` // The number of distinct lines in a merged group.
 	Elements []string `json:"elements"`           // The first 1,000 ranges.
 }
 

@@ -15,19 +15,19 @@ import (
 
 // A Summary is a short report on the whole cluster. Its JSON form is the output of "mw status".
 type Summary struct {
-	Servers  []Server      `json:"servers"`
-	Master   MasterSummary `json:"master"`
-	Workers  WorkerSummary `json:"workers"`
-	Backlog  Backlog       `json:"backlog"`
-	Warnings []string      `json:"warnings"`
+	Servers  []Server      `json:"servers"`  // The coordination servers.
+	Master   MasterSummary `json:"master"`   // The active master and its standbys.
+	Workers  WorkerSummary `json:"workers"`  // Counts of workers, slots and assignments.
+	Backlog  Backlog       `json:"backlog"`  // Counts of unassigned tasks.
+	Warnings []string      `json:"warnings"` // Conditions that need an operator's attention.
 
 	Store *blobstore.StoreHealth `json:"store,omitempty"` // Nil if the cluster has no blob store.
 }
 
 // A MasterSummary describes the active master and its standbys.
 type MasterSummary struct {
-	Active   bool   `json:"active"`
-	Addr     string `json:"addr,omitempty"`
+	Active   bool   `json:"active"`             // The cluster has an active master.
+	Addr     string `json:"addr,omitempty"`     // The active master's address.
 	Standbys *int   `json:"standbys,omitempty"` // The number of connected standbys, or nil if unknown.
 
 	// Unresponsive is true if the master is registered as active, but requests to it fail or time
@@ -48,10 +48,10 @@ type Backlog struct {
 	// Counted is true if the master provided the counts. If it is false, only the Waiting field is
 	// set: it is a lower bound, and includes scheduled, blocked and all other unassigned tasks.
 	Counted   bool `json:"counted"`
-	Waiting   int  `json:"waiting"`
+	Waiting   int  `json:"waiting"`   // Tasks that wait for a worker.
 	Scheduled int  `json:"scheduled"` // Tasks that wait for a start time or a retry backoff.
 	Blocked   int  `json:"blocked"`   // Tasks that wait for dependencies.
-	Held      int  `json:"held"`
+	Held      int  `json:"held"`      // Tasks that wait to be released.
 
 	// MinElements is a lower bound on the number of unfinished array elements. It covers the arrays
 	// that are assigned or among the newest tasks.

@@ -11,7 +11,7 @@ import (
 
 // A Reason is one cause of a task not starting.
 type Reason struct {
-	Text   string    `json:"text"`
+	Text   string    `json:"text"`             // The cause, in words.
 	Since  time.Time `json:"since,omitzero"`   // If set, front ends append the elapsed time to Text.
 	Remedy string    `json:"remedy,omitempty"` // A command that removes the cause or shows details.
 	Topic  string    `json:"topic,omitempty"`  // "queues" or "workers", if the cause is a problem with queues or workers.
@@ -27,15 +27,15 @@ type Pending struct {
 
 // An Explanation describes why a task is not starting, whatever its state. It has at least one reason.
 type Explanation struct {
-	ID    task.ID `json:"id"`
-	Phase string  `json:"phase"` // See [Task].Phase.
+	ID    task.ID `json:"id"`    // The task's ID.
+	Phase string  `json:"phase"` // The task's state, or "running".
 	Pending
-	Workers []WorkerFit `json:"workers,omitempty"`
+	Workers []WorkerFit `json:"workers,omitempty"` // Whether each worker can take the task.
 }
 
 // A WorkerFit describes whether a worker can take a waiting task.
 type WorkerFit struct {
-	Instance string `json:"instance"`
+	Instance string `json:"instance"`      // The worker instance.
 	Why      string `json:"why,omitempty"` // Why the worker cannot take the task. Empty if it can.
 }
 

@@ -7,17 +7,17 @@ import (
 
 // A MasterInfo describes a master process.
 type MasterInfo struct {
-	Addr    string    `json:"addr"`
-	Role    string    `json:"role"`          // "active" or "standby".
-	API     string    `json:"api,omitempty"` // The URL of its HTTP API and web UI.
-	Version string    `json:"version,omitempty"`
-	Since   time.Time `json:"since,omitzero"`
+	Addr    string    `json:"addr"`              // The master's address.
+	Role    string    `json:"role"`              // One of active and standby.
+	API     string    `json:"api,omitempty"`     // The URL of its HTTP API and web UI.
+	Version string    `json:"version,omitempty"` // The master's version of mw.
+	Since   time.Time `json:"since,omitzero"`    // When the master started.
 }
 
 // Masters lists the active master, followed by the standbys that are connected to it.
 type Masters struct {
-	Masters []MasterInfo `json:"masters"`
-	Term    int          `json:"term,omitempty"`
+	Masters []MasterInfo `json:"masters"`         // The active master, followed by its standbys.
+	Term    int          `json:"term,omitempty"`  // Increases with each leader election.
 	Error   string       `json:"error,omitempty"` // Why the list is empty.
 }
 

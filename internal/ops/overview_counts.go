@@ -15,16 +15,16 @@ import (
 // one task, and a workflow counts as its steps.
 type Totals struct {
 	Backlog
-	Running  int          `json:"running"`
+	Running  int          `json:"running"`  // The number of running tasks and elements.
 	Used     task.Amounts `json:"used"`     // The resources that running tasks have requested.
 	Capacity task.Amounts `json:"capacity"` // The resources of all live workers.
 }
 
 // A WorkerLoad describes what one worker instance is running.
 type WorkerLoad struct {
-	Running  int          `json:"running"`
-	Used     task.Amounts `json:"used"`
-	Capacity task.Amounts `json:"capacity"`
+	Running  int          `json:"running"`  // The number of running tasks and elements.
+	Used     task.Amounts `json:"used"`     // The resources that running tasks have requested.
+	Capacity task.Amounts `json:"capacity"` // The worker's total resources.
 }
 
 // Totals adds up the overview.

@@ -15,8 +15,8 @@ import (
 
 // A Rerun pairs a task with the new task that repeats it.
 type Rerun struct {
-	Of task.ID `json:"of"`
-	As Ref     `json:"as"`
+	Of task.ID `json:"of"` // The original task.
+	As Ref     `json:"as"` // The new task.
 }
 
 // Resume submits again exactly what did not succeed in a finished task, array or workflow, and returns

@@ -38,7 +38,7 @@ func ScheduleRuns(ctx context.Context, q Queue, name string) iter.Seq2[Task, err
 
 // A Backfill selects past times of a schedule to run.
 type Backfill struct {
-	From   time.Time `json:"from"`
+	From   time.Time `json:"from"`              // The start of the period to run.
 	To     time.Time `json:"to"`                // Inclusive. Times in the future never run.
 	All    bool      `json:"all,omitempty"`     // Also run the times that have already succeeded.
 	DryRun bool      `json:"dry_run,omitempty"` // Submit nothing.
@@ -46,7 +46,7 @@ type Backfill struct {
 
 // A BackfillRun reports on one scheduled time of a [Backfill].
 type BackfillRun struct {
-	At     time.Time `json:"at"`
+	At     time.Time `json:"at"`               // The scheduled time.
 	Task   task.ID   `json:"task,omitempty"`   // Empty in a dry run, unless Exists is true.
 	Exists bool      `json:"exists,omitempty"` // Nothing was submitted, because Task has succeeded or is unfinished.
 }

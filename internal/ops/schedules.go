@@ -22,29 +22,29 @@ const (
 
 // ScheduleStatus holds the recorded facts about a schedule. Its JSON form is the released output of "mw cron".
 type ScheduleStatus struct {
-	Name    string        `json:"name"`
-	Owner   string        `json:"owner,omitempty"`
-	Cron    string        `json:"cron"`
-	Zone    string        `json:"zone,omitempty"`
-	Overlap string        `json:"overlap,omitempty"`
-	Missed  string        `json:"missed,omitempty"`
-	Jitter  task.Duration `json:"jitter,omitzero"`
-	Paused  bool          `json:"paused"`           // The schedule is paused indefinitely.
-	Broken  string        `json:"broken,omitempty"` // Why the schedule is invalid.
-	Next    []time.Time   `json:"next"`
-	Last    time.Time     `json:"last,omitzero"`    // The last scheduled time that the master processed.
-	Skipped time.Time     `json:"skipped,omitzero"` // The last scheduled time that created no task.
-	Error   string        `json:"error,omitempty"`  // Why the last run could not create its task.
+	Name    string        `json:"name"`              // The schedule's unique name.
+	Owner   string        `json:"owner,omitempty"`   // The owner of the schedule and its tasks.
+	Cron    string        `json:"cron"`              // A cron expression, or a text such as @every 10m.
+	Zone    string        `json:"zone,omitempty"`    // The IANA time zone of the expression.
+	Overlap string        `json:"overlap,omitempty"` // What happens while the previous task is unfinished.
+	Missed  string        `json:"missed,omitempty"`  // What happens to overdue runs.
+	Jitter  task.Duration `json:"jitter,omitzero"`   // The maximum random delay of a run.
+	Paused  bool          `json:"paused"`            // The schedule is paused indefinitely.
+	Broken  string        `json:"broken,omitempty"`  // Why the schedule is invalid.
+	Next    []time.Time   `json:"next"`              // The times of the next runs.
+	Last    time.Time     `json:"last,omitzero"`     // The last scheduled time that the master processed.
+	Skipped time.Time     `json:"skipped,omitzero"`  // The last scheduled time that created no task.
+	Error   string        `json:"error,omitempty"`   // Why the last run could not create its task.
 }
 
 // A Schedule is the view of a recurring task.
 type Schedule struct {
 	ScheduleStatus
-	State string `json:"state"`
+	State string `json:"state"` // Whether the schedule submits tasks. With "never", it has no future run.
 	// The end of a timed pause. The Next field lists the runs after that time.
 	PausedUntil time.Time `json:"paused_until,omitzero"`
-	Spec        task.Spec `json:"spec"`
-	Command     string    `json:"command"`
+	Spec        task.Spec `json:"spec"`           // The task that each run submits.
+	Command     string    `json:"command"`        // The task's name and command in one line.
 	Task        *Task     `json:"task,omitempty"` // The most recent task.
 }
 
@@ -123,11 +123,11 @@ func retime(s *task.Schedule, cron, zone string) {
 
 // Timing defines when a schedule runs. Nil fields stay unchanged.
 type Timing struct {
-	Cron    string         `json:"cron"`
-	Zone    string         `json:"zone"`
-	Overlap *string        `json:"overlap,omitempty"`
-	Missed  *string        `json:"missed,omitempty"`
-	Jitter  *task.Duration `json:"jitter,omitempty"`
+	Cron    string         `json:"cron"`              // A cron expression, or a text such as @every 10m.
+	Zone    string         `json:"zone"`              // The IANA time zone of the expression.
+	Overlap *string        `json:"overlap,omitempty"` // What happens while the previous task is unfinished.
+	Missed  *string        `json:"missed,omitempty"`  // What happens to overdue runs.
+	Jitter  *task.Duration `json:"jitter,omitempty"`  // The maximum random delay of a run.
 }
 
 // Reschedule changes the timing of an existing schedule and keeps its spec.

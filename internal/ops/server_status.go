@@ -16,17 +16,17 @@ const serverTimeout = 2 * time.Second
 
 // A Server is the view of a coordination server. Its JSON form is the released output of /page/service.
 type Server struct {
-	Server string `json:"server"`
+	Server string `json:"server"` // The server's address.
 	// The server's mode, such as "leader". It is "down" if the server is unavailable, and "up" if
 	// its "srvr" command is disabled.
 	State    string `json:"state"`
-	Behind   *int64 `json:"behind,omitempty"` // The number of transactions by which the server lags behind the leader.
-	Sessions string `json:"sessions,omitempty"`
-	Clients  string `json:"clients,omitempty"`
-	Znodes   string `json:"znodes,omitempty"`
-	Bytes    string `json:"bytes,omitempty"`
-	Version  string `json:"version,omitempty"`
-	Error    string `json:"error,omitempty"`
+	Behind   *int64 `json:"behind,omitempty"`   // The number of transactions by which the server lags behind the leader.
+	Sessions string `json:"sessions,omitempty"` // The number of sessions in the ensemble.
+	Clients  string `json:"clients,omitempty"`  // The number of connections to this server.
+	Znodes   string `json:"znodes,omitempty"`   // The number of znodes.
+	Bytes    string `json:"bytes,omitempty"`    // The approximate size of the data.
+	Version  string `json:"version,omitempty"`  // The version that the server reports.
+	Error    string `json:"error,omitempty"`    // Why the server is down.
 
 	zxid int64
 }

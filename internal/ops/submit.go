@@ -15,9 +15,9 @@ import (
 // was returned when the task was submitted. That Ref lets [Direct] detect that ZooKeeper has lost
 // its data and may have reused the ID; see [submit.ErrGone].
 type Ref struct {
-	ID     task.ID `json:"id"`
+	ID     task.ID `json:"id"`               // The task's ID, such as task-0000000042.
 	Joined bool    `json:"joined,omitempty"` // The idempotency key matched an existing task, so nothing was created.
-	Stamp  string  `json:"stamp,omitempty"`  // See [submit.Handle.Stamp].
+	Stamp  string  `json:"stamp,omitempty"`  // Distinguishes the task from another task with the same ID after data loss.
 
 	handle *submit.Handle // Optional.
 }
@@ -96,8 +96,8 @@ func (d Direct) ResolveSubmit(ctx context.Context, unknown *submit.UnknownError)
 // A Dependency names the tasks that a new task must wait for: by ID, by idempotency key, or by name.
 type Dependency struct {
 	task.After
-	Key    string `json:"key,omitempty"`
-	Name   string `json:"name,omitempty"`
+	Key    string `json:"key,omitempty"`    // Selects the dependency by its idempotency key.
+	Name   string `json:"name,omitempty"`   // Selects the dependencies by their name.
 	Source string `json:"source,omitempty"` // The flag or field in which the user specified the dependency, for error messages.
 }
 

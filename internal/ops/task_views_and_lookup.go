@@ -16,23 +16,23 @@ import (
 
 // TaskStatus holds the recorded facts about a task. Its JSON form is the released output of "mw ps".
 type TaskStatus struct {
-	ID        task.ID   `json:"id"`
-	State     string    `json:"state"`   // A running task has the state "assigned".
-	Running   bool      `json:"running"` // The task is assigned and occupies a slot.
-	Owner     string    `json:"owner,omitempty"`
-	Worker    string    `json:"worker,omitempty"`
-	Attempts  int       `json:"attempts"` // The number of finished attempts.
-	RetriedAs task.ID   `json:"retried_as,omitempty"`
-	Exit      *int      `json:"exit,omitempty"` // The exit code of a finished task, if it has one.
-	Submitted time.Time `json:"submitted"`
-	Ended     time.Time `json:"ended,omitzero"`
-	Again     time.Time `json:"again_at,omitzero"`  // The end of the backoff after a failed attempt.
-	Starts    time.Time `json:"starts_at,omitzero"` // The start time of a delayed task.
+	ID        task.ID   `json:"id"`                   // The task's ID, such as task-0000000042.
+	State     string    `json:"state"`                // The state that clients should read. Only "done" means success. A running task is "assigned".
+	Running   bool      `json:"running"`              // The task is assigned and occupies a slot.
+	Owner     string    `json:"owner,omitempty"`      // The user whom the task belongs to.
+	Worker    string    `json:"worker,omitempty"`     // The worker instance of the latest attempt.
+	Attempts  int       `json:"attempts"`             // The number of finished attempts.
+	RetriedAs task.ID   `json:"retried_as,omitempty"` // The task that repeats this task.
+	Exit      *int      `json:"exit,omitempty"`       // The exit code of a finished task, if it has one.
+	Submitted time.Time `json:"submitted"`            // When the task was created.
+	Ended     time.Time `json:"ended,omitzero"`       // When the task finished. Absent while it is unfinished.
+	Again     time.Time `json:"again_at,omitzero"`    // The end of the backoff after a failed attempt.
+	Starts    time.Time `json:"starts_at,omitzero"`   // The start time of a delayed task.
 
-	Elements        *array.Counts  `json:"elements,omitempty"` // An array's elements, counted by state.
-	ElementsRunning int            `json:"elements_running,omitempty"`
-	Progress        *task.Progress `json:"progress,omitempty"`  // The last report of the running attempt.
-	SpecGone        bool           `json:"spec_gone,omitempty"` // The task is in the history, which has dropped its command and most flags.
+	Elements        *array.Counts  `json:"elements,omitempty"`         // An array's elements, counted by state.
+	ElementsRunning int            `json:"elements_running,omitempty"` // The number of an array's running elements.
+	Progress        *task.Progress `json:"progress,omitempty"`         // The last report of the running attempt.
+	SpecGone        bool           `json:"spec_gone,omitempty"`        // The task is in the history, which has dropped its command and most flags.
 }
 
 // A Task is the view of a task: its recorded status, and the values that are derived from it.
@@ -41,19 +41,19 @@ type Task struct {
 	Spec    task.Spec `json:"spec"`    // Includes the values of environment variables, which may be secret.
 	Command string    `json:"command"` // The task's name and command in one line.
 
-	// Phase equals the State field, except that a running task has the phase "running".
+	// Phase equals the field "state", except that a running task has the phase "running". It is meant for display.
 	Phase string `json:"phase"`
 
 	// Label is the state that task lists display. It equals the Phase field, or is a more specific
 	// text: "retried as 43", "after 41" or "misnamed". If the Next field is set, the label is
 	// "again" or "starts", and front ends append the time that remains until Next.
 	Label string    `json:"label"`
-	Next  time.Time `json:"next,omitzero"`
+	Next  time.Time `json:"next,omitzero"` // When a delayed task or a retry becomes ready.
 
-	Group    Group        `json:"group"`
-	Assigned time.Time    `json:"assigned,omitzero"` // When the worker received the task. Only a [Monitor] sets it.
+	Group    Group        `json:"group"`             // A coarse state, for display. Programs should read "state".
+	Assigned time.Time    `json:"assigned,omitzero"` // When the worker received the task. Only overviews have it.
 	Last     task.Attempt `json:"last,omitzero"`     // The last finished attempt.
-	Hook     task.ID      `json:"hook,omitempty"`    // The hook that the task triggered. Only [Direct.Describe] sets it.
+	Hook     task.ID      `json:"hook,omitempty"`    // The hook that the task triggered. Lists omit it.
 }
 
 // A Group is a coarse state, which front ends use to choose a color or a table.
@@ -158,7 +158,7 @@ type TaskList struct {
 	Total int     `json:"total"` // The number of tasks that exist.
 	Read  int     `json:"read"`  // The number of tasks that were searched.
 	More  bool    `json:"more"`  // More tasks may match.
-	Next  task.ID `json:"next"`  // The value of [submit.Query].Before for the next page.
+	Next  task.ID `json:"next"`  // The cursor of the next page.
 }
 
 // List returns one page of the tasks that match q.
@@ -190,22 +190,22 @@ type Lookups struct {
 type Details struct {
 	Task
 	Pending
-	Runs     []Run       `json:"runs"` // The finished attempts, oldest first.
-	Current  *CurrentRun `json:"current,omitempty"`
-	CanRetry bool        `json:"can_retry"`
+	Runs     []Run       `json:"runs"`              // The finished attempts, oldest first.
+	Current  *CurrentRun `json:"current,omitempty"` // The attempt that is assigned to a worker.
+	CanRetry bool        `json:"can_retry"`         // The task can be submitted again.
 
 	// Delivery describes the webhook of a finished task, unless its record has been deleted.
 	Delivery *outbox.Status `json:"webhook_delivery,omitempty"`
 
-	// HookDetails describes the task in the Hook field. It is set if [Lookups].Pending is true.
+	// HookDetails describes the task in the Hook field. It is set if pending reasons were requested.
 	HookDetails *Details `json:"hook_details,omitempty"`
 }
 
 // A Run is a finished attempt.
 type Run struct {
-	Number int `json:"attempt"`
+	Number int `json:"attempt"` // The attempt's number, starting at 1.
 	task.Attempt
-	Exit *int `json:"exit,omitempty"` // Shadows the Exit field of the embedded Attempt. It is nil if there is no exit code.
+	Exit *int `json:"exit,omitempty"` // The exit code, or nil if there is none.
 }
 
 // NewRun returns the view of a.
@@ -213,9 +213,9 @@ func NewRun(a submit.Attempt) Run { return Run{a.Number, a.Attempt, exitCode(a.A
 
 // A CurrentRun is an attempt that is assigned to a worker.
 type CurrentRun struct {
-	Number    int       `json:"attempt"`
-	Worker    string    `json:"worker"`
-	Assigned  time.Time `json:"assigned,omitzero"`
+	Number    int       `json:"attempt"`            // The attempt's number, starting at 1.
+	Worker    string    `json:"worker"`             // The worker instance.
+	Assigned  time.Time `json:"assigned,omitzero"`  // When the worker received the task.
 	Cancelled time.Time `json:"cancelled,omitzero"` // Set instead of the Assigned field while the worker is stopping the task.
 	Running   bool      `json:"running"`            // False while the task waits for a slot.
 }

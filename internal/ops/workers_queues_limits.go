@@ -25,30 +25,30 @@ const (
 
 // A Worker is the view of a worker instance. Its JSON form is the released output of "mw workers".
 type Worker struct {
-	Instance string `json:"instance"`
-	Name     string `json:"name"`
-	State    string `json:"state"`
+	Instance string `json:"instance"`         // Identifies one registration of the worker process.
+	Name     string `json:"name"`             // The worker's name, which stays the same across restarts.
+	State    string `json:"state"`            // The worker's health or drain state.
 	Reason   string `json:"reason,omitempty"` // Why the worker is unhealthy, suspect or quarantined.
 
 	// Activity is "free" or "busy" for a worker that is alive, and "leaving" for a draining worker.
 	// For any other worker it equals the State field.
 	Activity string `json:"activity"`
 
-	Addr     string            `json:"addr,omitempty"`
-	Host     string            `json:"host,omitempty"`
-	PID      int               `json:"pid,omitempty"`
-	Version  string            `json:"version,omitempty"`
-	Slots    int               `json:"slots"`
-	Queues   []string          `json:"queues,omitempty"` // Empty if the worker serves all queues.
-	Handlers []string          `json:"handlers,omitempty"`
+	Addr     string            `json:"addr,omitempty"`     // The address at which the worker serves output.
+	Host     string            `json:"host,omitempty"`     // The name of the worker's machine.
+	PID      int               `json:"pid,omitempty"`      // The worker's process ID.
+	Version  string            `json:"version,omitempty"`  // The version of the worker's software.
+	Slots    int               `json:"slots"`              // The number of tasks that can run concurrently.
+	Queues   []string          `json:"queues,omitempty"`   // Empty if the worker serves all queues.
+	Handlers []string          `json:"handlers,omitempty"` // The handlers that the worker can run.
 	Commands *bool             `json:"commands,omitempty"` // False if the worker runs only handlers.
 	Offers   task.Amounts      `json:"offers,omitempty"`   // The worker's resources, with memory in bytes.
 	Enforces []string          `json:"enforces,omitempty"` // The resources whose limits the worker enforces.
 	Runtime  string            `json:"runtime,omitempty"`  // The container runtime, if any.
-	Labels   map[string]string `json:"labels,omitempty"`
-	Since    time.Time         `json:"since,omitzero"`
-	Deadline time.Time         `json:"deadline,omitzero"` // When a worker with a time limit stops its tasks.
-	Tasks    []task.ID         `json:"tasks"`             // Assigned tasks. With prefetching, they can outnumber the slots.
+	Labels   map[string]string `json:"labels,omitempty"`   // Labels that tasks can require.
+	Since    time.Time         `json:"since,omitzero"`     // When the worker started.
+	Deadline time.Time         `json:"deadline,omitzero"`  // When a worker with a time limit stops its tasks.
+	Tasks    []task.ID         `json:"tasks"`              // Assigned tasks. With prefetching, they can outnumber the slots.
 }
 
 // NewWorker returns the view of w.
@@ -83,7 +83,7 @@ func (d Direct) Workers(ctx context.Context) ([]Worker, error) {
 
 // A DrainResult describes a worker instance that was drained or undrained.
 type DrainResult struct {
-	Instance        string `json:"instance"`
+	Instance        string `json:"instance"`                   // The worker instance.
 	Tasks           int    `json:"tasks"`                      // The number of tasks still assigned.
 	IgnoresDeadline bool   `json:"ignores_deadline,omitempty"` // The worker is too old for the requested deadline.
 }
@@ -107,7 +107,7 @@ func (d Direct) Drain(ctx context.Context, worker string, drain task.Drain) ([]D
 // A QueueInfo is the view of a named queue.
 type QueueInfo struct {
 	task.QueueState
-	State           string `json:"state"`            // "open" or "paused".
+	State           string `json:"state"`            // One of open and paused.
 	EffectiveWeight int    `json:"effective_weight"` // The Weight field with its default and bounds applied.
 }
 
@@ -127,9 +127,9 @@ func (d Direct) Queues(ctx context.Context) (queues []QueueInfo, counted bool, e
 
 // A QueueUpdate changes the settings of a queue. Nil fields stay unchanged.
 type QueueUpdate struct {
-	Weight *int  `json:"weight,omitempty"`
-	Limit  *int  `json:"limit,omitempty"` // The concurrency limit, or 0 for none.
-	Paused *bool `json:"paused,omitempty"`
+	Weight *int  `json:"weight,omitempty"` // The queue's share of the workers, relative to other queues.
+	Limit  *int  `json:"limit,omitempty"`  // The concurrency limit, or 0 for none.
+	Paused *bool `json:"paused,omitempty"` // Whether to keep the queue's tasks from starting.
 
 	MaxWaiting      *int64 `json:"max_waiting,omitempty"`       // The limit on waiting tasks, or 0 for none.
 	MaxWaitingBytes *int64 `json:"max_waiting_bytes,omitempty"` // The limit on their total size, or 0 for none.
@@ -207,15 +207,15 @@ func (d Direct) RemoveLimit(ctx context.Context, name string) error {
 
 // An Overview is a snapshot of the cluster for a dashboard. See [submit.Overview] for its fields.
 type Overview struct {
-	Tasks   []Task      `json:"tasks"`
-	Workers []Worker    `json:"workers"`
-	Queues  []QueueInfo `json:"queues"`
-	Leads   bool        `json:"leads"`
-	Counted bool        `json:"counted"`
-	Ended   int         `json:"ended"`
-	Failed  int         `json:"failed"`
-	Unread  int         `json:"unread"`
-	Backlog Backlog     `json:"backlog"` // Only a [Monitor] sets it.
+	Tasks   []Task      `json:"tasks"`   // A selection of assigned, waiting and recently finished tasks, newest first.
+	Workers []Worker    `json:"workers"` // All worker instances.
+	Queues  []QueueInfo `json:"queues"`  // All queues, sorted by name.
+	Leads   bool        `json:"leads"`   // The cluster has an active master.
+	Counted bool        `json:"counted"` // False if no master provided the counts.
+	Ended   int         `json:"ended"`   // The number of tasks that finished in the last minute.
+	Failed  int         `json:"failed"`  // The number of failures in the last minute.
+	Unread  int         `json:"unread"`  // Finished tasks whose states were not read, and are missing from Failed.
+	Backlog Backlog     `json:"backlog"` // The unassigned tasks. It may be unset.
 }
 
 // NewOverview returns the view of o at the given time.

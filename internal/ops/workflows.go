@@ -27,10 +27,10 @@ func (d Direct) SubmitWorkflow(ctx context.Context, spec task.Spec) (WorkflowRef
 
 // A Step is the view of a task that belongs to a workflow.
 type Step struct {
-	Name string `json:"name"`
-	Task Task   `json:"task"`
+	Name string `json:"name"` // The step's name within the workflow.
+	Task Task   `json:"task"` // The task that runs the step.
 
-	// Reused is true if the task is older than the workflow, as after [Direct.Resume].
+	// Reused is true if the task is older than the workflow, as after a resume.
 	Reused bool `json:"reused,omitempty"`
 
 	// Took is the run time of the last or current attempt. For an array, it is the time since the

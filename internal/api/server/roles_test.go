@@ -20,7 +20,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-var update = flag.Bool("update", false, "rewrite testdata/roles.txt")
+var update = flag.Bool("update", false, "rewrite testdata/roles.txt and the generated files")
 
 // canary is in all private data of the tasks in TestRoles.
 const canary = "CANARY"

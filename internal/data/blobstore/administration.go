@@ -14,7 +14,7 @@ import (
 
 // A Change describes new settings. A nil field keeps its setting.
 type Change struct {
-	Location *Location `json:"location,omitempty"` // the zero Location turns the store off
+	Location *Location `json:"location,omitempty"` // the new location; an empty object turns the store off
 	Budget   *int64    `json:"budget,omitempty"`   // in bytes; 0 means no limit
 
 	New bool `json:"new,omitempty" doc:"Create an empty store, even if the cluster has had a store at the location."`

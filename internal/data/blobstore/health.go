@@ -29,9 +29,9 @@ var states = []string{StateOK, StateFull, StateUnwritable, StateUnknown, StateMi
 
 // StoreAccess is the result of one master's probes.
 type StoreAccess struct {
-	Host  string    `json:"host,omitempty"`
-	State string    `json:"state"`
-	Error string    `json:"error,omitempty"`
+	Host  string    `json:"host,omitempty"`  // The master's host.
+	State string    `json:"state"`           // The store's state as this master sees it.
+	Error string    `json:"error,omitempty"` // Why the last probe failed.
 	Since time.Time `json:"since,omitzero" doc:"When the state began."`
 
 	LowSpace bool `json:"low_space,omitempty" doc:"The directory's file system has less than 5% and 10 GiB free."`
@@ -39,24 +39,24 @@ type StoreAccess struct {
 
 // StoreUploads describes a worker that has pending uploads or cannot use the store.
 type StoreUploads struct {
-	Worker string `json:"worker"`
-	Blobs  int    `json:"blobs"`
-	Bytes  int64  `json:"bytes"`
-	Error  string `json:"error,omitempty"`
+	Worker string `json:"worker"`          // The worker that holds the blobs.
+	Blobs  int    `json:"blobs"`           // The number of pending uploads.
+	Bytes  int64  `json:"bytes"`           // The total size of the pending uploads.
+	Error  string `json:"error,omitempty"` // Why the worker cannot use the store.
 }
 
 // StoreHealth is the condition of the store. It is zero if the cluster has no store.
 type StoreHealth struct {
-	URL   string    `json:"url,omitempty"`
+	URL   string    `json:"url,omitempty"` // The store's directory or bucket.
 	State string    `json:"state,omitempty" doc:"One of ok, full, unwritable, missing, unavailable and unknown. Absent without a store."`
 	Error string    `json:"error,omitempty" doc:"The last error."`
-	Since time.Time `json:"since,omitzero"`
+	Since time.Time `json:"since,omitzero"` // When the state began.
 
 	Used   int64 `json:"used" doc:"The bytes at the last garbage collection, plus the uploads since then."`
 	Budget int64 `json:"budget" doc:"In bytes. 0 means no limit."`
 
-	Masters  []StoreAccess  `json:"masters,omitempty"`
-	Pending  []StoreUploads `json:"pending,omitempty"`
+	Masters  []StoreAccess  `json:"masters,omitempty"` // Each master's access to the store.
+	Pending  []StoreUploads `json:"pending,omitempty"` // The workers that have pending uploads or cannot use the store.
 	Problems []StoreProblem `json:"problems,omitempty" doc:"The most important first."`
 }
 

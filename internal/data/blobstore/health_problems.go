@@ -18,9 +18,9 @@ const (
 // A StoreProblem is a condition of the store that needs an operator. All front ends display these texts.
 type StoreProblem struct {
 	Kind   string `json:"kind" doc:"One of outage, space, failover, collection and uploads."`
-	Title  string `json:"title"`
-	Detail string `json:"detail"`
-	Remedy string `json:"remedy"`
+	Title  string `json:"title"`  // A one-line summary.
+	Detail string `json:"detail"` // The cause or the consequences.
+	Remedy string `json:"remedy"` // What an operator should do.
 }
 
 // Text returns the title and the detail.

@@ -59,7 +59,7 @@ const DefaultBudget = 100 << 30
 type Location struct {
 	URL      string `json:"url,omitempty"`      // an absolute path, or s3://bucket/prefix
 	Endpoint string `json:"endpoint,omitempty"` // the URL of an S3 server; default: Amazon's
-	Region   string `json:"region,omitempty"`
+	Region   string `json:"region,omitempty"`   // the bucket's region
 }
 
 func (l Location) isS3() bool { return strings.HasPrefix(l.URL, "s3://") }
@@ -116,13 +116,13 @@ type Settings struct {
 
 // Usage is the result of the latest garbage collection.
 type Usage struct {
-	Bytes    int64     `json:"bytes"`
-	Blobs    int64     `json:"blobs"`
-	Freed    int64     `json:"freed"`
-	Measured time.Time `json:"measured,omitzero"`
-	Error    string    `json:"error,omitempty"` // why the collection failed
+	Bytes    int64     `json:"bytes"`             // the store's size after the last garbage collection
+	Blobs    int64     `json:"blobs"`             // the number of blobs after that collection
+	Freed    int64     `json:"freed"`             // the bytes that the collection deleted
+	Measured time.Time `json:"measured,omitzero"` // when the collection ran
+	Error    string    `json:"error,omitempty"`   // why the collection failed
 
-	Unknown   int64  `json:"unknown,omitempty"`   // the bytes that are kept for [UnknownGrace]
+	Unknown   int64  `json:"unknown,omitempty"`   // the bytes of unknown tasks' blobs, which are kept for a grace period
 	Suspended string `json:"suspended,omitempty"` // why the cluster may not delete blobs, and the remedy
 }
 

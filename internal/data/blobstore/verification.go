@@ -36,8 +36,8 @@ const (
 
 // Verified counts the blobs that [Client.Verify] has checked.
 type Verified struct {
-	Blobs int64 `json:"blobs"`
-	Bytes int64 `json:"bytes"`
+	Blobs int64 `json:"blobs"` // the number of checked blobs
+	Bytes int64 `json:"bytes"` // the total size of the checked blobs
 }
 
 // Verify reads every blob that a task or schedule refers to, and returns the faults, ordered by

@@ -20,8 +20,8 @@ import (
 
 // A Referrer is a task or a schedule.
 type Referrer struct {
-	Task     task.ID `json:"task,omitempty"`
-	Schedule string  `json:"schedule,omitempty"`
+	Task     task.ID `json:"task,omitempty"`     // The task that refers to the blob.
+	Schedule string  `json:"schedule,omitempty"` // The schedule that refers to the blob.
 }
 
 // A Reference is the use of a blob by a task or schedule.

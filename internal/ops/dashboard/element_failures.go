@@ -19,7 +19,7 @@ const maxElementFailures = 10
 type ElementFailure struct {
 	ID    string    `json:"id" doc:"An element such as 42.7."`
 	Name  string    `json:"name,omitempty" doc:"The array's name."`
-	Ended time.Time `json:"ended"`
+	Ended time.Time `json:"ended"` // When the attempt ended.
 	Error string    `json:"error" doc:"Why the attempt failed. Other owners see only how it ended."`
 
 	owner, how string

@@ -16,10 +16,10 @@ const maxCells = 5000
 
 // An ElementMap counts the states of an array's elements in up to 5,000 cells of equal size.
 type ElementMap struct {
-	Shape   task.Array       `json:"shape"`
+	Shape   task.Array       `json:"shape"` // The array's size and numbering.
 	From    int              `json:"from" doc:"The position of the first element of the first cell."`
 	Count   int              `json:"count" doc:"The number of positions in all cells."`
-	PerCell int              `json:"per_cell"`
+	PerCell int              `json:"per_cell"` // The number of positions in one cell.
 	States  map[string][]int `json:"states" doc:"For each state that occurs, the number of elements in each cell."`
 }
 

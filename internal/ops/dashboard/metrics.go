@@ -13,8 +13,8 @@ import (
 
 // A Period is a range of time. It is not empty.
 type Period struct {
-	From time.Time `json:"from"`
-	To   time.Time `json:"to"`
+	From time.Time `json:"from"` // The start of the period.
+	To   time.Time `json:"to"`   // The end of the period.
 }
 
 // metricPoints is the number of intervals in a series.
@@ -28,10 +28,10 @@ type Metrics struct {
 	Times   []int64    `json:"times" doc:"The end of each interval, in Unix seconds."`
 	Step    int64      `json:"step" doc:"The length of an interval, in seconds."`
 	Backlog []float64  `json:"backlog" doc:"Tasks and elements that were ready but had not started, at the end of the interval."`
-	Done    []float64  `json:"done"`
-	Failed  []float64  `json:"failed"`
+	Done    []float64  `json:"done"`   // Tasks and elements that succeeded in each interval.
+	Failed  []float64  `json:"failed"` // Tasks and elements that failed in each interval.
 	WaitP50 []*float64 `json:"wait_p50" doc:"The seconds from ready to first start, of the tasks that started. It is null if none started."`
-	WaitP95 []*float64 `json:"wait_p95"`
+	WaitP95 []*float64 `json:"wait_p95"` // Like wait_p50, for the 95th percentile.
 
 	Queues []QueueActivity `json:"queues" doc:"Up to 100 queues, the busiest first."`
 }
@@ -39,8 +39,8 @@ type Metrics struct {
 // A QueueActivity describes one queue during a period.
 type QueueActivity struct {
 	ops.QueueInfo
-	Done   int `json:"done"`
-	Failed int `json:"failed"`
+	Done   int `json:"done"`   // Tasks and elements that succeeded in the period.
+	Failed int `json:"failed"` // Tasks and elements that failed in the period.
 }
 
 // Metrics returns the history of one queue, or of all queues if the name is empty.

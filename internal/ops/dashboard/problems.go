@@ -27,17 +27,17 @@ type ClusterProblem struct {
 	Severity string    `json:"severity" doc:"Either error or warning."`
 	Subject  string    `json:"subject" doc:"One of cluster, worker, queue, schedule and task."`
 	Name     string    `json:"name,omitempty" doc:"The subject's name or ID."`
-	Title    string    `json:"title"`
-	Detail   string    `json:"detail,omitempty"`
-	At       time.Time `json:"at,omitzero"`
+	Title    string    `json:"title"`            // A one-line summary.
+	Detail   string    `json:"detail,omitempty"` // The cause or the remedy.
+	At       time.Time `json:"at,omitzero"`      // When the problem occurred, if known.
 	Count    int       `json:"count,omitempty" doc:"The number of tasks that failed in the same way. The field name holds the ID of the newest task."`
 }
 
 // ClusterProblems lists the current problems, the most important first.
 type ClusterProblems struct {
 	Coverage
-	Problems []ClusterProblem `json:"problems"`
-	Total    int              `json:"total"`
+	Problems []ClusterProblem `json:"problems"` // The most important first.
+	Total    int              `json:"total"`    // The number of problems, including those that are not listed.
 }
 
 const (

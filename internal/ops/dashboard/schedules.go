@@ -39,7 +39,7 @@ type RunGrid struct {
 // A ScheduleRun is one column of a [RunGrid].
 type ScheduleRun struct {
 	TaskRow
-	ScheduledAt time.Time          `json:"scheduled_at,omitzero"`
+	ScheduledAt time.Time          `json:"scheduled_at,omitzero"` // The time for which the run was scheduled.
 	Steps       map[string]StepRow `json:"steps,omitempty" doc:"By name."`
 }
 

@@ -36,34 +36,34 @@ type Filter struct {
 
 // A TaskRow is the summary of a task in a list.
 type TaskRow struct {
-	ID        task.ID           `json:"id"`
+	ID        task.ID           `json:"id"` // The task's ID.
 	Kind      string            `json:"kind" doc:"One of task, array and workflow."`
-	Name      string            `json:"name,omitempty"`
+	Name      string            `json:"name,omitempty"` // The task's display name.
 	Command   string            `json:"command,omitempty" doc:"The start of the command, without a handler's argument."`
 	State     string            `json:"state" doc:"A task's state, or one of running, scheduled, blocked and retried."`
 	Group     ops.Group         `json:"group" doc:"One of waiting, active, done, failed, closed and retried."`
-	Owner     string            `json:"owner,omitempty"`
-	Queue     string            `json:"queue"`
-	Labels    map[string]string `json:"labels,omitempty"`
-	Worker    string            `json:"worker,omitempty"`
-	Attempts  int               `json:"attempts"`
-	Submitted time.Time         `json:"submitted"`
+	Owner     string            `json:"owner,omitempty"`  // The user whom the task belongs to.
+	Queue     string            `json:"queue"`            // The task's queue.
+	Labels    map[string]string `json:"labels,omitempty"` // The task's metadata.
+	Worker    string            `json:"worker,omitempty"` // The worker instance of the latest attempt.
+	Attempts  int               `json:"attempts"`         // The number of attempts.
+	Submitted time.Time         `json:"submitted"`        // When the task was created.
 	Started   time.Time         `json:"started,omitzero" doc:"The start of the last attempt, or when an array or workflow became ready."`
-	Ended     time.Time         `json:"ended,omitzero"`
+	Ended     time.Time         `json:"ended,omitzero"` // When the task finished.
 	Next      time.Time         `json:"next,omitzero" doc:"When a scheduled task becomes ready."`
 	Error     string            `json:"error,omitempty" doc:"Why the last attempt failed. Other owners see only how it ended."`
-	RetriedAs task.ID           `json:"retried_as,omitempty"`
-	StepOf    task.ID           `json:"step_of,omitempty"`
-	Schedule  string            `json:"schedule,omitempty"`
-	Elements  *array.Counts     `json:"elements,omitempty"`
+	RetriedAs task.ID           `json:"retried_as,omitempty"` // The task that repeats this task.
+	StepOf    task.ID           `json:"step_of,omitempty"`    // The workflow that the task belongs to.
+	Schedule  string            `json:"schedule,omitempty"`   // The schedule that submitted the task.
+	Elements  *array.Counts     `json:"elements,omitempty"`   // An array's elements, counted by state.
 	Part      float64           `json:"part,omitempty" doc:"The progress that a running task has reported, from 0 to 1."`
 }
 
 // A SearchResult is one page of the tasks that match a filter.
 type SearchResult struct {
 	Coverage
-	Tasks  []TaskRow         `json:"tasks"`
-	IDs    []task.ID         `json:"ids,omitempty"`
+	Tasks  []TaskRow         `json:"tasks"`         // One page of matches.
+	IDs    []task.ID         `json:"ids,omitempty"` // Replaces the tasks if only IDs were requested.
 	Total  int               `json:"total" doc:"The number of matches on all pages."`
 	Groups map[ops.Group]int `json:"groups" doc:"The number of tasks in each group that match the filters other than the state."`
 	Next   task.ID           `json:"next,omitempty" doc:"The cursor of the next page."`

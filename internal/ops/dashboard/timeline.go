@@ -33,29 +33,29 @@ const (
 type Timeline struct {
 	Coverage
 	Period
-	Lanes   []Lane    `json:"lanes"`
+	Lanes   []Lane    `json:"lanes"` // One page of lanes, one per worker name.
 	Workers int       `json:"workers" doc:"The number of lanes on all pages."`
 	Partial []task.ID `json:"partial,omitempty" doc:"Up to 20 arrays of which some elements are not shown."`
 }
 
 // A Lane holds the attempts of all worker instances with one name.
 type Lane struct {
-	Worker string `json:"worker"`
-	State  string `json:"state"`
+	Worker string `json:"worker"` // The worker's name.
+	State  string `json:"state"`  // The worker's current state.
 	Rows   int    `json:"rows" doc:"The number of rows over which concurrent bars are spread."`
-	Bars   []Bar  `json:"bars"`
-	Marks  []Mark `json:"marks"`
+	Bars   []Bar  `json:"bars"`  // The worker's attempts.
+	Marks  []Mark `json:"marks"` // Events such as the worker's start and death.
 }
 
 // A Bar is one attempt, or several short attempts in a row.
 type Bar struct {
 	ID      string `json:"id" doc:"A task such as 42, or an element such as 42.7."`
-	Name    string `json:"name,omitempty"`
-	Attempt int    `json:"attempt,omitempty"`
+	Name    string `json:"name,omitempty"`    // The task's display name.
+	Attempt int    `json:"attempt,omitempty"` // The attempt's number.
 	Outcome string `json:"outcome" doc:"The attempt's outcome, or running."`
 	Start   int64  `json:"start" doc:"In Unix milliseconds. It equals the end if the start was not recorded."`
-	End     int64  `json:"end"`
-	Row     int    `json:"row"`
+	End     int64  `json:"end"` // In Unix milliseconds.
+	Row     int    `json:"row"` // The bar's row within its lane.
 	Count   int    `json:"count,omitempty" doc:"The number of merged attempts. The ID and the outcome then belong to a failed attempt, if there is one."`
 
 	instance string
@@ -63,10 +63,10 @@ type Bar struct {
 
 // A Mark is an event in the life of a worker.
 type Mark struct {
-	At       time.Time `json:"at"`
-	Instance string    `json:"instance"`
+	At       time.Time `json:"at"`       // When the event occurred.
+	Instance string    `json:"instance"` // The worker instance.
 	Kind     string    `json:"kind" doc:"One of joined, stopped, died, healthy, unhealthy, suspect and quarantined."`
-	Text     string    `json:"text,omitempty"`
+	Text     string    `json:"text,omitempty"` // Details of the event.
 	Tasks    int       `json:"tasks,omitempty" doc:"The number of tasks and array ranges that were taken from a dead worker."`
 }
 

@@ -29,8 +29,8 @@ type WorkerRow struct {
 // A WorkerPage is one page of workers. Workers with problems come first.
 type WorkerPage struct {
 	Coverage
-	Workers []WorkerRow    `json:"workers"`
-	Total   int            `json:"total"`
+	Workers []WorkerRow    `json:"workers"` // One page of workers. Workers with problems come first.
+	Total   int            `json:"total"`   // The number of matches on all pages.
 	States  map[string]int `json:"states" doc:"The number of matching workers in each state."`
 	Partial []task.ID      `json:"partial,omitempty" doc:"Up to 20 arrays of which some elements are missing from the counts and failures."`
 

@@ -21,38 +21,38 @@ const (
 
 // A StepRow is the summary of a workflow's step.
 type StepRow struct {
-	ID       task.ID       `json:"id"`
-	Name     string        `json:"name"`
-	State    string        `json:"state"`
-	Group    ops.Group     `json:"group"`
-	Seconds  float64       `json:"seconds,omitempty"`
-	Worker   string        `json:"worker,omitempty"`
-	Error    string        `json:"error,omitempty"`
+	ID       task.ID       `json:"id"`                // The ID of the step's task.
+	Name     string        `json:"name"`              // The step's name.
+	State    string        `json:"state"`             // The task's state, for display.
+	Group    ops.Group     `json:"group"`             // A coarse state, for choosing a color.
+	Seconds  float64       `json:"seconds,omitempty"` // The run time.
+	Worker   string        `json:"worker,omitempty"`  // The worker instance of the latest attempt.
+	Error    string        `json:"error,omitempty"`   // Why the step failed.
 	Reused   bool          `json:"reused,omitempty" doc:"The step succeeded in an earlier run."`
-	Elements *array.Counts `json:"elements,omitempty"`
+	Elements *array.Counts `json:"elements,omitempty"` // An array's elements, counted by state.
 }
 
 // A GraphNode is one step, or several steps of a large workflow.
 type GraphNode struct {
-	Name   string            `json:"name"`
+	Name   string            `json:"name"` // The node's caption.
 	Step   *StepRow          `json:"step,omitempty" doc:"Set if the node has exactly one step."`
-	Groups map[ops.Group]int `json:"groups"`
+	Groups map[ops.Group]int `json:"groups"` // The number of the node's steps in each group.
 }
 
 // A GraphEdge is a dependency between nodes, which are identified by their positions.
 type GraphEdge struct {
-	From int         `json:"from"`
-	To   int         `json:"to"`
-	If   task.Ending `json:"if,omitempty"`
+	From int         `json:"from"`         // The index of the dependency's node.
+	To   int         `json:"to"`           // The index of the dependent's node.
+	If   task.Ending `json:"if,omitempty"` // The outcome that the dependency must have.
 }
 
 // A WorkflowGraph holds a workflow's graph with at most 60 nodes, and one page of its steps.
 type WorkflowGraph struct {
-	Nodes  []GraphNode       `json:"nodes"`
-	Edges  []GraphEdge       `json:"edges"`
+	Nodes  []GraphNode       `json:"nodes"` // At most 60 nodes, each with one or more steps.
+	Edges  []GraphEdge       `json:"edges"` // The dependencies between the nodes.
 	Groups map[ops.Group]int `json:"groups" doc:"The number of steps in each group."`
 	Failed []StepRow         `json:"failed" doc:"The first five failed steps."`
-	Steps  []StepRow         `json:"steps"`
+	Steps  []StepRow         `json:"steps"` // One page of steps.
 	Total  int               `json:"total" doc:"The number of steps that match the filter."`
 }
 

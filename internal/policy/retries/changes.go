@@ -4,9 +4,9 @@ import "github.com/mwqueue/mw/task"
 
 // Changes holds the settings in which a retry differs from its original. The zero value changes nothing.
 type Changes struct {
-	Needs   task.Amounts      `json:"needs,omitempty"` // Replaces the amounts of these resources. An amount of 0 removes the resource.
-	On      map[string]string `json:"on,omitempty"`    // Replaces the values of these worker labels.
-	Timeout *task.Duration    `json:"timeout,omitempty"`
+	Needs   task.Amounts      `json:"needs,omitempty"`   // Replaces the amounts of these resources. An amount of 0 removes the resource.
+	On      map[string]string `json:"on,omitempty"`      // Replaces the values of these worker labels.
+	Timeout *task.Duration    `json:"timeout,omitempty"` // Replaces the time limit of each attempt.
 }
 
 // Apply returns a copy of the spec with the changes.

@@ -45,7 +45,7 @@ type Run struct {
 // A Span is a range of elements that have the same state in one run.
 type Span struct {
 	array.Range
-	Run    task.ID     `json:"run"`
+	Run    task.ID     `json:"run"`              // the run that determines the state
 	Status task.Status `json:"status,omitempty"` // empty while the elements are unfinished
 }
 
@@ -64,10 +64,10 @@ func Spans(id task.ID, status task.Status, p *array.Progress, count int) (spans 
 
 // An Outcome is the state of a run, counting its retries.
 type Outcome struct {
-	Task    task.ID     `json:"task"`
-	Root    task.ID     `json:"root"` // the first run of the family
-	IsArray bool        `json:"is_array,omitempty"`
-	Status  task.Status `json:"status,omitempty"` // empty while the Decider is unfinished
+	Task    task.ID     `json:"task"`               // the run that was queried
+	Root    task.ID     `json:"root"`               // the first run of the family
+	IsArray bool        `json:"is_array,omitempty"` // the run is a job array
+	Status  task.Status `json:"status,omitempty"`   // empty while the Decider is unfinished
 
 	// Decider is the run that explains the status: an unfinished run, or else the newest run with an
 	// element in that state.
@@ -76,7 +76,7 @@ type Outcome struct {
 	// ReplacedBy is set if the run is replaced. It is the newest direct retry, or else the newest
 	// later run.
 	ReplacedBy task.ID `json:"replaced_by,omitempty"`
-	Superseded bool    `json:"superseded,omitempty"` // that run also repeats the successful elements
+	Superseded bool    `json:"superseded,omitempty"` // the run in ReplacedBy also repeats the successful elements
 
 	// Elements holds each element's state and the run that determines it. It is nil if the elements
 	// of an array are unknown.

@@ -23,8 +23,8 @@ const (
 // Limits bounds one owner's tasks in all queues together. A nil field inherits the [Default], and 0
 // means no limit.
 type Limits struct {
-	MaxRunning *int `json:"max_running,omitempty"`
-	MaxWaiting *int `json:"max_waiting,omitempty"`
+	MaxRunning *int `json:"max_running,omitempty"` // The limit on running tasks, or 0 for none.
+	MaxWaiting *int `json:"max_waiting,omitempty"` // The limit on waiting tasks, or 0 for none.
 }
 
 // Parse parses the data of an owner's znode. A malformed or negative field is left nil.
@@ -68,11 +68,10 @@ func valueOf(n *int) int {
 type State struct {
 	Name string `json:"name"` // The owner, or "*" for the default limits.
 
-	// The limits that apply to the owner, including inherited limits. 0 means no limit.
-	MaxRunning int `json:"max_running"`
-	MaxWaiting int `json:"max_waiting"`
+	MaxRunning int `json:"max_running"` // The effective limit on running tasks, or 0 for none.
+	MaxWaiting int `json:"max_waiting"` // The effective limit on waiting tasks, or 0 for none.
 
-	Waiting  int     `json:"waiting"`
-	Assigned int     `json:"assigned"`
-	Usage    float64 `json:"usage"` // The moving average of the slots that the owner occupies.
+	Waiting  int     `json:"waiting"`  // The number of the owner's waiting tasks.
+	Assigned int     `json:"assigned"` // The number of the owner's tasks on workers.
+	Usage    float64 `json:"usage"`    // The moving average of the slots that the owner occupies.
 }

@@ -15,11 +15,11 @@ import (
 
 // An Entry records one operation.
 type Entry struct {
-	Time     time.Time `json:"time,omitzero"`  // On the coordination server's clock.
-	User     string    `json:"user,omitempty"` // Empty if the caller is unknown.
-	Verified bool      `json:"verified"`       // The name comes from a token. Otherwise the client has only claimed it.
-	Action   string    `json:"action"`         // The command that performs the operation, such as "cancel" or "queue set".
-	Target   string    `json:"target,omitempty"`
+	Time     time.Time `json:"time,omitzero"`    // On the coordination server's clock.
+	User     string    `json:"user,omitempty"`   // Empty if the caller is unknown.
+	Verified bool      `json:"verified"`         // The name comes from a token. Otherwise the client has only claimed it.
+	Action   string    `json:"action"`           // The command that performs the operation, such as "cancel" or "queue set".
+	Target   string    `json:"target,omitempty"` // The object of the operation, such as a queue's name.
 
 	// Tasks lists the numbers of the affected tasks, as in "7,9-12". Count is their number. If the
 	// list is too long, it omits the tasks between its last two ranges, and Truncated is true.

@@ -11,9 +11,9 @@ import (
 
 // A Scope restricts the tasks that a worker token can receive. An empty list permits every name.
 type Scope struct {
-	Queues   []string `json:"queues,omitempty"`
-	Handlers []string `json:"handlers,omitempty"`
-	Owners   []string `json:"owners,omitempty"`
+	Queues   []string `json:"queues,omitempty"`   // The permitted queues. Default: all.
+	Handlers []string `json:"handlers,omitempty"` // The permitted handlers. Default: all.
+	Owners   []string `json:"owners,omitempty"`   // The permitted task owners. Default: all.
 }
 
 // These limits keep a scope small enough for a worker's registration.

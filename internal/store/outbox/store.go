@@ -28,15 +28,15 @@ type Store struct {
 
 // A Status describes a delivery. It omits the URL, which may contain a token.
 type Status struct {
-	ID       string        `json:"id"` // The value of the header webhook-id.
-	Task     string        `json:"task"`
-	Host     string        `json:"host"`
-	State    webhook.State `json:"state"`
-	Ended    time.Time     `json:"ended"` // When the task finished.
-	Attempts int           `json:"attempts"`
-	Last     time.Time     `json:"last_attempt,omitzero"`
-	Next     time.Time     `json:"next_attempt,omitzero"`
-	Error    string        `json:"error,omitempty"`
+	ID       string        `json:"id"`                    // The value of the header webhook-id.
+	Task     string        `json:"task"`                  // The task whose final state is posted.
+	Host     string        `json:"host"`                  // The receiver's host.
+	State    webhook.State `json:"state"`                 // The state of the delivery, not of the task.
+	Ended    time.Time     `json:"ended"`                 // When the task finished.
+	Attempts int           `json:"attempts"`              // The number of requests so far.
+	Last     time.Time     `json:"last_attempt,omitzero"` // When the last request was sent.
+	Next     time.Time     `json:"next_attempt,omitzero"` // When the next request is due.
+	Error    string        `json:"error,omitempty"`       // Why the last request failed.
 }
 
 // Hosts returns the allowed hosts, sorted by name.

@@ -3,7 +3,7 @@
 # predate the check; do not add other files to it. The tools are installed once, outside the repository.
 set -euo pipefail
 cd "$(dirname "$0")/../../.."
-here=internal/testing/jscheck
+here=internal/testing/jscheck ui=internal/api/webui
 
 tools=${XDG_CACHE_HOME:-$HOME/.cache}/mw/javascript-$(cat $here/package{,-lock}.json | cksum | cut -d' ' -f1)
 if [ ! -e "$tools/installed" ]; then
@@ -16,11 +16,14 @@ export PATH=$tools/node_modules/.bin:$PATH NODE_PATH=$tools/node_modules
 # typecheck IGNORED ARGUMENT... runs tsc, which also checks imported files. Errors in the IGNORED paths do not count.
 typecheck() {
 	local report
-	report=$(tsc --checkJs --noEmit --pretty false --target es2023 --module preserve --skipDefaultLibCheck "${@:2}") || [ $? = 2 ] ||
-		{ echo "tsc failed: $report"; return 1; }
+	report=$(tsc --checkJs --noEmit --pretty false --target es2023 --module preserve --skipDefaultLibCheck $ui/wire.d.ts "${@:2}") ||
+		[ $? = 2 ] || { echo "tsc failed: $report"; return 1; }
 	! grep '^[^ ]' <<< "$report" | grep -vF "$(sed 's/$/(/' <<< "$1")"
 }
 
 files=$(git ls-files --cached --others --exclude-standard --exclude node_modules '*.js' '*.mjs' '*.cjs' | grep -vxFf $here/exempt.txt)
 eslint --config $here/eslint.config.cjs --max-warnings 0 $files
 typecheck "$(cat $here/exempt.txt)" --strict $(grep -v "^$here/" <<< "$files")
+
+# The whole web UI is checked against the API's types, without --strict.
+typecheck "$(ls $ui/assets/vendor/*.js)" $ui/assets/{.,lib,views}/*.js

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import time
 from collections.abc import AsyncIterator, Generator
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from ._aio import iterate
 from ._backend import Backend
@@ -16,6 +16,9 @@ from ._http import Document, within
 from ._outcome import task_error
 from ._parent import lend_slot
 from ._warnings import warn_masked
+
+if TYPE_CHECKING:
+    from . import _wire
 
 R = TypeVar("R", covariant=True)
 
@@ -71,7 +74,7 @@ class ArrayHandle(Handle[list[R]]):
         """Return the fraction of the elements that have finished."""
         if not (total := len(self)):
             return None
-        counts = self._backend.http.call("GET", self._path("/elements/counts"))
+        counts: _wire.ArrayCounts = self._backend.http.call("GET", self._path("/elements/counts"))
         finished = total - counts.get("left", 0)
         return Progress(finished / total, f"{finished} of {total}")
 

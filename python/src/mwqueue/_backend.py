@@ -6,7 +6,7 @@ import functools
 import os
 from collections.abc import Generator, Sequence
 from concurrent.futures import Future
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from ._codec import encode
 from ._config import Login
@@ -19,6 +19,9 @@ from ._parent import Parent, current_parent, lending, with_child_priority
 from ._submit_hooks import run_hooks
 from ._submitter import Submission, Submitter
 from ._watcher import Watcher
+
+if TYPE_CHECKING:
+    from . import _wire
 
 _MAX_REQUEST = 64 << 20
 
@@ -91,7 +94,7 @@ class HTTPBackend:
 
     def _state_of(self, key: str) -> str | None:
         try:
-            ref = self.http.call("GET", f"/keys?key={key}")
+            ref: _wire.OpsRef = self.http.call("GET", f"/keys?key={key}")
             return str(self.http.call("GET", f"/tasks/{ref['id']}/outcome?stamp={ref.get('stamp', '')}")["state"])
         except NotFound:
             return None
@@ -127,7 +130,7 @@ class HTTPBackend:
 
     def submit_workflow(self, request: Document) -> Document:
         body, hook_labels = self._encode(request)
-        send = functools.partial(self.http.call, "POST", "/workflows")
+        send: functools.partial[Document] = functools.partial(self.http.call, "POST", "/workflows")
         try:
             return send(body)
         except KeyUsed as error:
@@ -137,7 +140,8 @@ class HTTPBackend:
         return self._watcher.get().watch(refs)
 
     def count(self, ref: Document) -> int:
-        return int(self.http.call("GET", f"/tasks/{ref['id']}")["spec"].get("array", {}).get("count", 0))
+        task: _wire.OpsDetails = self.http.call("GET", f"/tasks/{ref['id']}")
+        return task["spec"]["array"]["count"] if "array" in task["spec"] else 0
 
     def elements(self, ref: Document, ordered: bool) -> Generator[Document, None, None]:
         path, stamp = f"/tasks/{ref['id']}/elements", f"stamp={ref.get('stamp', '')}"

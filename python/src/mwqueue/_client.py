@@ -140,7 +140,8 @@ class Client:
 
     def request(self, method: str, path: str, body: object = None) -> dict[str, Any]:
         """Call a JSON route of the HTTP API, such as `/v1/workers`. The request must be safe to repeat."""
-        return self._backend.http.call(method, path.removeprefix("/v1"), body)
+        response: Document = self._backend.http.call(method, path.removeprefix("/v1"), body)
+        return response
 
     acommand = in_thread(command)
     amap_command = in_thread(map_command)

@@ -10,7 +10,7 @@ import time
 from collections import OrderedDict, deque
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from . import _pickled
 from ._backend import Backend
@@ -18,6 +18,9 @@ from ._errors import Error
 from ._handle import Handle
 from ._http import Document, api_error
 from ._parent import lend_slot
+
+if TYPE_CHECKING:
+    from . import _wire
 
 _PREFETCH_SECONDS = 2.5  # A worker returns a prefetched task that has waited for a slot for about a second.
 _POLL_SECONDS = 0.1
@@ -80,7 +83,7 @@ def _by_task_id(futures: Iterable[RemoteFuture]) -> dict[str, RemoteFuture]:
     }
 
 
-def _idle(tasks: Iterable[Document]) -> list[str]:
+def _idle(tasks: Iterable[_wire.OpsDetails]) -> list[str]:
     return [task["id"] for task in tasks if task["group"] == "waiting" and not task["attempts"]]
 
 
@@ -251,6 +254,6 @@ class Dispatcher:
             if problem and problem.get("code") != "finished":
                 raise api_error(problem)
 
-    def look_up(self, ids: Iterable[str]) -> list[Document]:
+    def look_up(self, ids: Iterable[str]) -> list[_wire.OpsDetails]:
         """Return the current state of tasks. The API's bulk lookup does not report their assignments."""
         return [self._backend.http.call("GET", f"/tasks/{task_id}") for task_id in ids]

@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Callable, Generator, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any, Generic, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, cast
 from urllib.parse import quote
 
 from ._aio import in_thread, iterate
@@ -24,6 +24,9 @@ from ._http import Backoff, Document, Interrupted, within
 from ._outcome import task_error
 from ._parent import lend_slot, lending
 from ._warnings import warn_masked
+
+if TYPE_CHECKING:
+    from . import _wire
 
 R = TypeVar("R", covariant=True)
 T = TypeVar("T")
@@ -77,7 +80,7 @@ class Handle(Generic[R]):
     def _path(self, suffix: str = "", query: str = "") -> str:
         return f"/tasks/{self.id}{suffix}?stamp={self._ref.get('stamp', '')}{query}"
 
-    def _wait(self, timeout: float | None) -> Document:
+    def _wait(self, timeout: float | None) -> _wire.Outcome:
         if self._outcome is None and timeout is not None and timeout <= 0:
             with within(0):
                 self.done()
@@ -86,7 +89,7 @@ class Handle(Generic[R]):
                 self._outcome = self._backend.wait(self._ref, timeout)
         if self._outcome is None:
             raise TimeoutError(f'{self.id} has not finished after {timeout} s; see "mw status {self.id}"')
-        return self._outcome
+        return cast("_wire.Outcome", self._outcome)
 
     def result(self, timeout: float | None = None) -> R:
         """Wait for the task, and return its result.
@@ -100,7 +103,9 @@ class Handle(Generic[R]):
             return self._decoder(self.id, self._result_bytes())
 
     def _result_bytes(self) -> bytes:
-        attempt = self._wait(None).get("last", {})
+        attempt = self._wait(None).get("last")
+        if attempt is None:
+            return b""
         if attempt.get("result_masked"):
             warn_masked(self.id)
         data = wire_bytes(attempt.get("result"))
@@ -143,9 +148,9 @@ class Handle(Generic[R]):
 
     def status(self) -> Status:
         """Return the task's current state."""
-        task = self._backend.http.call("GET", self._path())
+        task: _wire.OpsDetails = self._backend.http.call("GET", self._path())
         submitted = datetime.fromisoformat(task["submitted"])
-        return Status(task["id"], task["phase"], "ended" in task, task["attempts"], submitted, task)
+        return Status(task["id"], task["phase"], "ended" in task, task["attempts"], submitted, dict(task))
 
     def cancel(self) -> bool:
         """Cancel the task, even if it is running. Returns False if it has already finished."""
@@ -169,7 +174,7 @@ class Handle(Generic[R]):
     def progress(self) -> Progress | None:
         """Return the last progress report, or None if the task is not running or has sent none."""
         try:
-            report = self._backend.http.call("GET", self._path("/progress"))
+            report: _wire.TaskProgress = self._backend.http.call("GET", self._path("/progress"))
         except APIError as error:
             if error.code not in ("no_progress", "finished", "not_started"):
                 raise
@@ -206,7 +211,7 @@ class Handle(Generic[R]):
         """Yield the output of every attempt as it arrives, until the task finishes."""
         attempt, offset, delivered = 0, 0, Counter[int]()
         for frame in lending(self._backend.http.stream("GET", self._path("/log", f"&follow=true&stream={stream}"))):
-            item = frame.get("item", {})
+            item: _wire.LogEntry = frame.get("item", {})
             if "attempt" in item or "restart" in frame:
                 attempt, offset = item.get("attempt", 0), 0
             data = base64.b64decode(item.get("data", ""))
@@ -224,12 +229,13 @@ class Handle(Generic[R]):
     def files(self) -> list[str]:
         """List the files that a command left in its scratch directory."""
         try:
-            items = [frame.get("item", {}) for frame in self._backend.http.stream("GET", self._path("/files"))]
+            frames = self._backend.http.stream("GET", self._path("/files"))
+            items: list[_wire.File] = [frame["item"] for frame in frames if "item" in frame]
         except NotFound as error:
             if error.code != "no_files":
                 raise
             return []
-        return sorted({os.fsdecode(wire_bytes(item["path"])) for item in items if item.get("type") == "file"})
+        return sorted({os.fsdecode(wire_bytes(item["path"])) for item in items if item["type"] == "file"})
 
     def read_file(self, path: str) -> bytes:
         """Return the content of one of the task's files."""

@@ -322,10 +322,9 @@ class Transport:
         self.close()  # An idle connection that the master has closed would look like a lost response.
         self.read(method, path, on_unknown=give_up)
 
-    def call(self, method: str, path: str, body: object = None) -> Document:
-        """Like `read`, for a JSON response."""
-        document: Document = json.loads(self.read(method, path, body) or b"{}")
-        return document
+    def call(self, method: str, path: str, body: object = None) -> Any:
+        """Like `read`, for a JSON response. Annotate the result with its type from `_wire`."""
+        return json.loads(self.read(method, path, body) or b"{}")
 
     def stream(self, method: str, path: str, body: object = None) -> Generator[Document, None, None]:
         """Yield a stream's frames. After a failure, yield `{"restart": True}` and start again."""

@@ -9,12 +9,15 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from ._codec import encode, wire_bytes
 from ._envelope import FAN_OUT, without_envelope, without_tags
 from ._http import Document
 from ._parent import Parent
+
+if TYPE_CHECKING:
+    from . import _wire
 
 
 class Job:
@@ -24,24 +27,25 @@ class Job:
         self, job: Document, report_progress: Callable[[float, str], None], parent: Parent | None = None
     ) -> None:
         self._job, self._report_progress, self._parent = job, report_progress, parent
+        fields = cast("_wire.Job", job)
         self._dependencies: dict[str, Document] | None = None
-        self.task_id: str = job["task"]
-        self.handler: str = job["handler"]
-        self.payload: Any = without_envelope(job.get("payload"))
-        self.queue: str = job.get("queue", "default")
+        self.task_id: str = fields["task"]
+        self.handler: str = fields["handler"]
+        self.payload: Any = without_envelope(fields.get("payload"))
+        self.queue: str = fields.get("queue", "default")
         self.worker: str = job.get("worker", "")
-        self.attempt: int = job["attempt"]
+        self.attempt: int = fields["attempt"]
         """The attempt's number, starting at 1. Snoozed and interrupted attempts count too."""
-        self.position: int | None = job["index"] - 1 if "index" in job else None
+        self.position: int | None = fields["index"] - 1 if "index" in fields else None
         """The element's position in the input of `map`, starting at 0."""
-        self.idempotency_key: str = job["idempotency_key"]
+        self.idempotency_key: str = fields["idempotency_key"]
         """A UUID that is the same in every attempt."""
-        self.fence: int = job["fence"]
+        self.fence: int = fields["fence"]
         """The fencing token, which grows with every attempt."""
-        self.labels: dict[str, str] = job.get("labels", {})
-        self.env: dict[str, str] = {name: value for name, value in job.get("env", {}).items() if name != FAN_OUT}
-        self.secrets: dict[str, str] = job.get("secrets", {})
-        self.scheduled_at = datetime.fromisoformat(job["scheduled_at"]) if "scheduled_at" in job else None
+        self.labels: dict[str, str] = fields.get("labels", {})
+        self.env: dict[str, str] = {name: value for name, value in fields.get("env", {}).items() if name != FAN_OUT}
+        self.secrets: dict[str, str] = fields.get("secrets", {})
+        self.scheduled_at = datetime.fromisoformat(fields["scheduled_at"]) if "scheduled_at" in fields else None
 
     def __repr__(self) -> str:
         return f"<Job {self.task_id} {self.handler} attempt {self.attempt}>"

@@ -5,12 +5,12 @@ from __future__ import annotations
 import json
 import re
 import traceback
+from collections.abc import Mapping
 from typing import Any
 
 from ._classes import Classes, declared_by
 from ._codec import decode, wire_bytes
 from ._errors import RemoteTraceback, ResultError, TaskCancelled, TaskError, TaskFailed, TaskTimedOut
-from ._http import Document
 from ._results import needs_restoring, restore_result
 
 _SEPARATOR = "--- the task raised an exception ---\n"
@@ -35,7 +35,7 @@ def traceback_in(stderr: str) -> str:
     return stderr.rpartition(_SEPARATOR)[2] if _SEPARATOR in stderr else ""
 
 
-def task_error(task_id: str, state: str, attempt: Document, message: str = "") -> TaskError:
+def task_error(task_id: str, state: str, attempt: Mapping[str, Any], message: str = "") -> TaskError:
     """Return the exception for a task that did not succeed, given its last attempt."""
     stderr = wire_bytes(attempt.get("stderr")).decode(errors="replace")
     cause = attempt.get("error") or message

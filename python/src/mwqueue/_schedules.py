@@ -6,13 +6,16 @@ import builtins
 import importlib
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Literal, Protocol
+from typing import TYPE_CHECKING, Literal, Protocol
 from urllib.parse import quote
 
 from ._aio import in_thread
 from ._codec import encode
 from ._http import Document, Transport
 from ._options import Duration, format_duration
+
+if TYPE_CHECKING:
+    from . import _wire
 
 
 class Schedulable(Protocol):
@@ -33,14 +36,14 @@ class Schedule:
     last_task_id: str | None
 
 
-def _parse(schedule: Document) -> Schedule:
+def _parse(schedule: _wire.OpsSchedule) -> Schedule:
     return Schedule(
         name=schedule["name"],
         cron=schedule["cron"],
         zone=schedule.get("zone", "UTC"),
         paused=schedule["paused"] or "paused_until" in schedule,
         next_runs=tuple(map(datetime.fromisoformat, schedule["next"] or ())),
-        last_task_id=schedule.get("task", {}).get("id"),
+        last_task_id=schedule["task"]["id"] if "task" in schedule else None,
     )
 
 
@@ -84,7 +87,8 @@ class Schedules:
 
     def list(self) -> builtins.list[Schedule]:
         """Return all schedules."""
-        return [_parse(schedule) for schedule in self._http.call("GET", "/schedules")["schedules"] or ()]
+        found: _wire.Schedules = self._http.call("GET", "/schedules")
+        return [_parse(schedule) for schedule in found["schedules"] or ()]
 
     def pause(self, name: str) -> None:
         """Stop submitting tasks until `resume` is called."""

@@ -7,6 +7,7 @@ from collections import deque
 from collections.abc import Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass, field
+from typing import Any
 
 from ._errors import APIError, KeyUsed, Unavailable
 from ._http import Document, Transport
@@ -114,7 +115,7 @@ class Submitter:
             each.future.set_result(ref)
 
     def _store(self, batch: list[Submission]) -> list[Document]:
-        def post(items: bytes) -> Document:
+        def post(items: bytes) -> Any:
             return self._transport.call("POST", "/tasks", b"[%b]" % items)
 
         try:

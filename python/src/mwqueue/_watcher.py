@@ -10,9 +10,13 @@ import time
 from collections.abc import Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 from ._errors import APIError
 from ._http import Abort, Backoff, Document, Interrupted, Transport, api_error
+
+if TYPE_CHECKING:
+    from . import _wire
 
 log = logging.getLogger("mwqueue")
 
@@ -139,11 +143,11 @@ class Watcher:
         body = {"refs": [{"id": task_id, "stamp": stamp} for task_id, stamp in keys], "wait": wait}
         with self._transport.open("POST", "/tasks/wait", body, timeout, stream.abort) as response:
             for frame in response.frames():
-                item = frame.get("item", {})
+                item: _wire.Waited = frame.get("item", {})
                 if "outcome" in item:
-                    self._finish(stream, keys[item["index"]]).set_result(item["outcome"])
+                    self._finish(stream, keys[item["index"]]).set_result(dict(item["outcome"]))
                 elif "error" in item:
-                    self._finish(stream, keys[item["index"]]).set_exception(api_error(item["error"]))
+                    self._finish(stream, keys[item["index"]]).set_exception(api_error(dict(item["error"])))
 
     def _finish(self, stream: _Stream, key: _Key) -> Future[Document]:
         with self._changed:

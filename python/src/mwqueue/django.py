@@ -15,7 +15,7 @@ import logging
 import sys
 from collections.abc import Mapping, Sequence
 from datetime import datetime
-from typing import Any
+from typing import TYPE_CHECKING, Any, cast
 
 from django.apps import apps
 from django.conf import settings
@@ -37,6 +37,9 @@ from ._options import to_fields
 from ._outcome import describe_exception, task_error
 from ._task import Call
 from ._worker.django_setup import is_discoverable, setup_worker
+
+if TYPE_CHECKING:
+    from . import _wire
 
 __all__ = ["Backend", "prepare", "setup_worker"]
 
@@ -120,7 +123,7 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
             raise TaskResultDoesNotExist(f"{result_id} is not a Django task of this project, or its arguments are gone")
         payload["enqueued_at"] = payload["enqueued_at"] or details["submitted"]
         result = _new_result(_as_enqueued(task, payload, spec.get("queue", "default")), handle.id, payload)
-        _apply_attempts(result, details)
+        _apply_attempts(result, cast("_wire.OpsDetails", details))
         if result.status == TaskResultStatus.SUCCESSFUL:
             _update(result, _return_value=handle.result())
         return result
@@ -204,19 +207,19 @@ def _update(result: TaskResult, **fields: object) -> None:
         object.__setattr__(result, name, value)  # The class is frozen; Django's own backends do the same.
 
 
-def _task_error(task_id: str, state: str, attempt: Document) -> TaskError:
+def _task_error(task_id: str, state: str, attempt: Mapping[str, Any]) -> TaskError:
     error = task_error(task_id, state, attempt)
     path = error.remote_type or f"mwqueue.{type(error).__name__}"
     path = path if "." in path else f"builtins.{path}"
     return TaskError(exception_class_path=path, traceback=error.remote_traceback or str(error))
 
 
-def _apply_attempts(result: TaskResult, details: Document) -> None:
+def _apply_attempts(result: TaskResult, details: _wire.OpsDetails) -> None:
     runs, state = details["runs"] or [], details["state"]
     result.worker_ids.extend(run.get("worker", "") for run in runs)
     failures = [run for run in runs if run["outcome"] != "done" and not run.get("error", "").startswith("snoozed")]
     result.errors.extend(_task_error(result.id, run["outcome"], run) for run in failures)
-    starts = [run["started"] for run in runs if "started" in run]
+    starts: list[str | None] = [run["started"] for run in runs if "started" in run]
     if "ended" in details:
         status = TaskResultStatus.SUCCESSFUL if state == "done" else TaskResultStatus.FAILED
         _update(result, status=status, finished_at=_parse_time(details["ended"]))

@@ -29,6 +29,7 @@ const sections = [
 
 const NotFound = () => html`<${Header} title="Page not found" about="This address does not belong to a view." />`;
 
+/** @param {{parts: string[], params: any}} props */
 function viewOf({parts: [first, name], params}) {
   switch (first) {
     case '': case 'overview': return [Overview];
@@ -62,13 +63,14 @@ function showShortcuts() {
 function onKey(event) {
   const {key, target} = event;
   if (event.ctrlKey || event.metaKey || event.altKey || target.closest('dialog, textarea, select, input:not([type=checkbox])')) return;
-  const rows = [...document.querySelectorAll('main .row-link')], at = rows.findIndex(link => link.closest('tr')?.contains(target));
-  if (key === '/') document.querySelector('#search').focus();
+  const rows = /** @type {HTMLElement[]} */ ([...document.querySelectorAll('main .row-link')]);
+  const at = rows.findIndex(link => link.closest('tr')?.contains(target));
+  if (key === '/') /** @type {HTMLElement} */ (document.querySelector('#search')).focus();
   else if (key === '?') showShortcuts();
   else if (/^\d$/.test(key)) navigate(href(sections.at(key - 1)[0]));
   else if (key === 'j' || key === 'k') rows[Math.max(0, Math.min(rows.length - 1, at + (key === 'j' ? 1 : -1)))]?.focus();
   else if (key === 'x') target.closest('tr')?.querySelector('[type=checkbox]')?.click();
-  else if (key === 'c' || key === 'r') document.querySelector(`[data-key=${key}]`)?.click();
+  else if (key === 'c' || key === 'r') /** @type {HTMLElement} */ (document.querySelector(`[data-key=${key}]`))?.click();
   else return;
   event.preventDefault();
 }
@@ -164,7 +166,7 @@ function App() {
   }, [linkToken]);
   useEffect(() => {
     // Several requests can be rejected together. The later ones must not erase the reason.
-    addEventListener('mw-signed-out', event => session.token ? signOut(event.detail) : setState(old => old.status === 'signed out' ? old : {status: 'signed out'}));
+    addEventListener('mw-signed-out', (/** @type {CustomEvent} */ event) => session.token ? signOut(event.detail) : setState(old => old.status === 'signed out' ? old : {status: 'signed out'}));
     addEventListener('storage', signIn); // Another tab has signed in or out.
     if (linkToken === undefined) signIn();
   }, []);

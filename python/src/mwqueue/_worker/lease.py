@@ -11,11 +11,14 @@ import random
 import threading
 import time
 from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from .._errors import APIError
 from .._http import Abort, Document, Interrupted, Transport
 from .pool import Pool
+
+if TYPE_CHECKING:
+    from .. import _wire
 
 log = logging.getLogger("mwqueue.worker")
 
@@ -60,7 +63,7 @@ class Caller:
         timeout: float,
         first_timeout: float = 0,
         unavailable: Callable[[], None] | None = None,
-    ) -> Document:
+    ) -> Any:
         """Repeat a request until a master responds.
 
         `body` is called for each attempt, and `unavailable` after each failure of the blob store.
@@ -115,7 +118,9 @@ class Caller:
 class Lease:
     """Exchanges jobs and reports between the master and a pool, until the lease expires."""
 
-    def __init__(self, transport: Transport, pool: Pool, slots: int, registration: Document, sent: float) -> None:
+    def __init__(
+        self, transport: Transport, pool: Pool, slots: int, registration: _wire.WorkerLease, sent: float
+    ) -> None:
         self._transport, self._pool, self._slots = transport, pool, slots
         self._path, self._ttl = f"/remote-workers/{registration['instance']}", registration["ttl"]
         self._renewed = sent
@@ -231,7 +236,9 @@ class Lease:
                     await self._has_news.wait()
             started = time.monotonic()
             try:
-                state = await caller.call("POST", self._path + "/heartbeat", body, timeout, first_timeout)
+                state: _wire.DrainState = await caller.call(
+                    "POST", self._path + "/heartbeat", body, timeout, first_timeout
+                )
             except APIError as error:
                 if error.status not in (400, 413) or not with_output:
                     raise
@@ -266,7 +273,7 @@ class Lease:
             self._lingering = is_busy = bool(self._in_fetch) and not self._reports and self._pool.has_backlog
             if self._reports:
                 self._has_reports.set()
-            fetched = await caller.call(
+            fetched: _wire.Fetched = await caller.call(
                 "POST", self._path + "/fetch", body, _FETCH_WAIT + 10, unavailable=lambda: self._defer(self._in_fetch)
             )
             for report in self._in_fetch:
@@ -276,12 +283,12 @@ class Lease:
             if (fetched["jobs"] or is_busy) and not self._pool.is_idle:
                 await self._linger()
 
-    def _accept(self, fetched: Document) -> None:
-        for stop in fetched["stop"]:
+    def _accept(self, fetched: _wire.Fetched) -> None:
+        for stop in fetched["stop"] or ():
             if stop["id"] in self._held:
                 self._stopping.add(stop["id"])
                 self._pool.stop(stop["id"], stop["reason"])
-        jobs = [job for job in fetched["jobs"] if job["id"] not in self._held]
+        jobs = [job for job in fetched["jobs"] or () if job["id"] not in self._held]
         self._held.update(job["id"] for job in jobs)
         if self._draining:
             for job in jobs:

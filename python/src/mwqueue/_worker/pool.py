@@ -9,7 +9,7 @@ import time
 from collections import Counter, deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from .._http import Document
 from .._options import format_duration
@@ -17,6 +17,9 @@ from .._outcome import traceback_in
 from .._output import Output
 from .process import Process
 from .settings import Settings, WorkerError
+
+if TYPE_CHECKING:
+    from .. import _wire
 
 log = logging.getLogger("mwqueue.worker")
 
@@ -46,7 +49,7 @@ class Listener(Protocol):
 
 @dataclass(eq=False)
 class _Job:
-    fields: Document
+    fields: _wire.Job
     received: float
     slots: int
     child: _Child | None = None
@@ -136,7 +139,7 @@ class Pool:
         if self._children:
             await self._closed
 
-    def add(self, jobs: list[Document]) -> None:
+    def add(self, jobs: list[_wire.Job]) -> None:
         """Run jobs in order, as slots become free."""
         now = time.monotonic()
         for fields in jobs:
@@ -392,7 +395,9 @@ class Pool:
         if report["outcome"] in ("failed", "timed_out", "expired"):
             text = report["outcome"].replace("_", " ") + (f": {report['error']}" if "error" in report else "")
             text = f"{text}\n{traceback_in(report.get('stderr', ''))}".rstrip()
-            self._unlogged.append({"log": text} | {name: job.fields[name] for name in ("task", "handler", "attempt")})
+            self._unlogged.append(
+                {"log": text} | {name: job.fields.get(name) for name in ("task", "handler", "attempt")}
+            )
 
     def _on_exit(self, process: Process, code: int) -> None:
         child = self._children.pop(process)

@@ -5,6 +5,7 @@ import {queryString} from './router.js';
 const storageKey = 'mw-token ' + location.pathname; // Several clusters can share an origin behind a proxy.
 
 export const session = {
+  /** @type {wire.AuthToken} */
   user: null, // The response of /v1/whoami.
   get token() {
     return localStorage.getItem(storageKey) ?? '';
@@ -26,7 +27,8 @@ export const canSubmit = () => Boolean(session.token) && ['user', 'admin'].inclu
 export class APIError extends Error {
   constructor({status = 0, code = '', detail}) {
     super(detail.replace(/^submit: /, ''));
-    Object.assign(this, {status, code});
+    this.status = status;
+    this.code = code;
   }
 
   // An outage ends without the user's help: the master or its servers are unreachable.
@@ -36,6 +38,7 @@ export class APIError extends Error {
 }
 
 // send returns a successful response, or throws an APIError. The path is relative to /v1/.
+/** @type {(method: string, path: string, options?: Record<string, any>) => Promise<Response>} */
 export async function send(method, path, {params, body, signal, headers, base = 'v1/'} = {}) {
   let response;
   try {

@@ -14,6 +14,7 @@ export function Chart({title, times, series, format, least = 1, onZoom}) {
   useEffect(() => {
     if (width === 0) return;
     const axis = {stroke: color('muted'), font: '11px ' + getComputedStyle(document.body).fontFamily, ticks: {show: false}, grid: {stroke: color('line'), width: 1}};
+    // @ts-expect-error: tsc cannot infer the type of the minified constructor.
     plot.current = new uPlot({
       width, height, padding: [10, 30, 0, 0], legend: {show: false},
       cursor: {y: false, points: {size: 6}, drag: {setScale: false}},

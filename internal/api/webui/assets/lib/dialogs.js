@@ -25,7 +25,7 @@ export async function perform(run) {
 
 // ask opens a dialog. If the user confirms, it calls run with the values of the fields in the body.
 // Without run, the dialog only informs.
-export function ask({title, body, verb, danger, run}) {
+export function ask({title, body, verb, danger = false, run = undefined}) {
   dialog = {title, body, verb, danger, run};
   changed();
 }

@@ -10,6 +10,7 @@ const area = 210 * 1000; // The number of square pixels that a large map fills.
 export const numberAt = (shape, position) => (shape.first ?? 0) + position * (shape.step || 1);
 
 // ElementMap calls onOpen with the first position and the size of a cell that the user opens.
+/** @param {{map: wire.DashboardElementMap, onOpen: function}} props */
 export function ElementMap({map, onOpen}) {
   const [box, width] = useWidth(), canvas = useRef(), dark = useScheme(), [selected, setSelected] = useState(null);
   const cells = Math.ceil(map.count / map.per_cell), size = Math.max(4, Math.min(22, Math.floor(Math.sqrt(Math.min(area, width * 320) / cells))));

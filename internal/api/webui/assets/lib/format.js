@@ -35,10 +35,10 @@ export function duration(seconds) {
 }
 
 // elapsed returns the time between two dates. The end defaults to now.
-export const elapsed = (from, to) => from ? duration(((to ? new Date(to) : Date.now()) - new Date(from)) / 1000) : '';
+export const elapsed = (from, to) => from ? duration(((to ? +new Date(to) : Date.now()) - +new Date(from)) / 1000) : '';
 
 export function relative(time) {
-  const seconds = (Date.now() - new Date(time)) / 1000;
+  const seconds = (Date.now() - +new Date(time)) / 1000;
   const text = duration(Math.max(1, Math.round(Math.abs(seconds)))).split(' ')[0];
   return seconds < -1 ? 'in ' + text : text + ' ago';
 }

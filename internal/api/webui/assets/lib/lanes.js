@@ -57,6 +57,7 @@ function barLines(bar) {
     : [`${bar.name ?? 'task'} (${bar.id})`, `attempt ${bar.attempt ?? 1} on ${bar.worker}: ${words(bar.outcome)}`, time];
 }
 
+/** @param {{data: wire.DashboardTimeline, width: number}} props */
 function Drawing({data, width}) {
   const {lanes, left, right, x, height, ticks, time} = layOut(data, width), [tip, setTip] = useState(), [drag, setDrag] = useState();
   const bars = lanes.flatMap(lane => lane.bars), offset = event => event.clientX - event.currentTarget.getBoundingClientRect().left;
@@ -108,6 +109,7 @@ function Drawing({data, width}) {
   </div>`;
 }
 
+/** @param {{data: wire.DashboardTimeline}} props */
 export function Lanes({data}) {
   const [box, width] = useWidth();
   return html`<div ref=${box} class="lanes">

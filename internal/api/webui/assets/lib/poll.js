@@ -65,6 +65,7 @@ export function usePoll(key, load, interval = 2000) {
 }
 
 // useGet polls one route. If the path is null, it does nothing.
+/** @type {<P extends string>(path: P, params?: object, interval?: number) => {data?: wire.Get<P>, error?: any, stale?: boolean}} */
 export const useGet = (path, params, interval) => usePoll(path && path + JSON.stringify(params), signal => get(path, params, signal), interval);
 
 // useEvent renders a component again whenever the window receives the event.

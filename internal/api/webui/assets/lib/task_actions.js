@@ -51,9 +51,11 @@ export function confirmResume(id, kind) {
   }});
 }
 
+/** @param {wire.OpsTask} task */
 export const kindOf = task => task.spec.workflow ? 'workflow' : task.spec.array || task.elements ? 'array' : 'task';
 
 // TaskActions shows the buttons that apply to a task in its present state.
+/** @param {{task: wire.OpsDetails}} props */
 export function TaskActions({task}) {
   if (!owns(task.owner)) return null;
   const kind = kindOf(task), what = `${kind} ${short(task.id)}`, ids = [task.id];

@@ -7,6 +7,7 @@ import {href} from './router.js';
 import {kindOf, TaskActions} from './task_actions.js';
 import {TaskTable} from './task_table.js';
 
+/** @param {{task: wire.OpsDetails}} props */
 export function TaskHeader({task}) {
   const kind = kindOf(task), {spec} = task, id = short(task.id);
   const parents = spec.step_of ? [['Workflows', href('workflows')], ['Workflow ' + short(spec.step_of), taskHref(spec.step_of)]] : [[capitalize(kind) + 's', href(kind + 's')]];
@@ -28,6 +29,7 @@ export function TaskHeader({task}) {
 const howOf = attempt => words(attempt.outcome) + (attempt.signal ? ' by ' + attempt.signal : attempt.exit ? ' with exit code ' + attempt.exit : '');
 
 // Failure explains an attempt that did not succeed.
+/** @param {{attempt: wire.TaskAttempt}} props */
 export function Failure({attempt}) {
   if (!attempt?.outcome || ['done', 'cancelled'].includes(attempt.outcome)) return null;
   return html`<${Notice} tone=${attempt.outcome === 'skipped' ? 'closed' : 'failed'} title=${capitalize(howOf(attempt))}>
@@ -39,8 +41,9 @@ export function Failure({attempt}) {
 export const Private = ({owner}) => html`<${Card}><${Empty}>Only ${owner ? `${owner} and administrators` : 'administrators'} can read the output, values, results and files. A viewer token never can.<//><//>`;
 
 // usageFacts describes the duration and the resource usage of an attempt.
+/** @param {wire.TaskAttempt} attempt */
 export function usageFacts(attempt, needs = {}) {
-  const seconds = (new Date(attempt.ended) - new Date(attempt.started)) / 1000;
+  const seconds = (+new Date(attempt.ended) - +new Date(attempt.started)) / 1000;
   return [
     ['Worker', attempt.worker && html`<${WorkerLink} instance=${attempt.worker} />`],
     ['Duration', elapsed(attempt.started, attempt.ended)],
@@ -49,6 +52,7 @@ export function usageFacts(attempt, needs = {}) {
   ];
 }
 
+/** @param {{task: wire.OpsDetails, facts?: any[]}} props */
 export function Settings({task, facts = []}) {
   const {spec} = task, chips = items => items.length > 0 && html`<${Chips} items=${items} />`, link = id => id && html`<${TaskLink} id=${id} />`;
   const command = spec.handler ? `${spec.handler}(${spec.payload ?? ''})` : spec.name ? task.command.replace(spec.name + ': ', '') : task.command;
@@ -88,6 +92,7 @@ function RelatedTable({title, tasks, total, more}) {
 }
 
 // Related links to a task's dependencies, dependents and retries.
+/** @param {{task: wire.OpsDetails}} props */
 export function Related({task}) {
   const id = short(task.id), after = (task.spec.after ?? []).map(a => a.task), root = short(task.spec.retry_root || task.spec.retry_of || task.id);
   const search = params => useGet('tasks/search', {...params, limit: maxRelated}, 5000).data;

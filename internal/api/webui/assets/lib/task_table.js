@@ -4,6 +4,7 @@ import {Bar, elementParts, State, Table, taskHref, Time, WorkerLink} from './com
 import {count, elapsed, relative, short, sum, excerpt} from './format.js';
 import {Icon} from './icons.js';
 
+/** @param {{task: wire.DashboardTaskRow}} props */
 function Title({task}) {
   const parts = task.elements && elementParts(task.elements), title = task.name || task.command || task.kind;
   return html`<div class="title">

@@ -32,6 +32,7 @@ export async function loadElements(id, params, signal) {
   return page;
 }
 
+/** @param {{task: wire.OpsDetails, params: any, interval: number}} props */
 function MapCard({task, params, interval}) {
   const poll = useGet(`tasks/${task.id}/elements/map`, {from: params.first, count: params.count}, interval), map = poll.data;
   const open = (first, n) => {
@@ -109,6 +110,7 @@ function Elements({task, params, interval, causes}) {
 
 const countsOf = task => task.elements ?? {[task.ended ? 'skipped' : 'left']: task.spec.array?.count ?? 0};
 
+/** @param {{task: wire.OpsDetails, params: any}} props */
 export function JobArray({task, params}) {
   const shared = {task, params, interval: task.ended ? 0 : 2000}, mayRead = owns(task.owner), {together, max_fails} = task.spec.array ?? {};
   const hasCauses = mayRead && failuresOf(task.elements) > 0, causes = useGet(hasCauses ? `tasks/${task.id}/elements/failures` : null, {}, task.ended ? 0 : 5000);

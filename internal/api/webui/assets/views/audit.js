@@ -7,6 +7,7 @@ import {withParams} from '../lib/router.js';
 
 const pageSize = 100, maxEntries = 1000;
 
+/** @param {{entry: wire.AuditEntry}} props */
 const Target = ({entry}) => html`<>
   ${entry.target} ${entry.count === 1 ? html`<>task <${TaskLink} id=${entry.tasks} /><//>` : entry.count > 1 && `${count(entry.count)} tasks: ${entry.tasks}`}
 <//>`;

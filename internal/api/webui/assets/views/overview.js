@@ -10,6 +10,7 @@ import {href, withParams} from '../lib/router.js';
 
 const fewProblems = 8;
 
+/** @param {wire.DashboardClusterProblem} problem */
 function causeHref({subject, name}) {
   if (subject === 'cluster' || subject === 'queue') return href(subject === 'queue' ? 'queues' : 'cluster');
   return href(subject + 's' + (name ? '/' + encodeURIComponent(name) : ''));
@@ -37,9 +38,10 @@ const Figure = ({label, value, about, to, bar}) => html`<a class="card figure" h
   <span class="muted">${label}</span><strong>${value}</strong>${bar}<small>${about}</small>
 </a>`;
 
+/** @param {{data: wire.DashboardMetrics, queue: string, period: any}} props */
 function Figures({data, queue, period}) {
   const t = data.totals, done = sum(data.done), failed = sum(data.failed), own = data.queues.find(q => q.name === queue);
-  const others = [['scheduled', t.scheduled], ['blocked', t.blocked], ['held', t.held]].filter(([, n]) => n > 0).map(([state, n]) => `${count(n)} ${state}`);
+  const others = Object.entries({scheduled: t.scheduled, blocked: t.blocked, held: t.held}).filter(([, n]) => n > 0).map(([state, n]) => `${count(n)} ${state}`);
   const resource = (label, name) => t.capacity[name] > 0 && html`<${Figure} label=${label} value=${Math.round(100 * usedOf(t.used, name) / t.capacity[name]) + '%'} to=${href('workers')}
     bar=${html`<${Bar} parts=${[['active', usedOf(t.used, name)]]} total=${t.capacity[name]} />`} about=${`${amount(name, usedOf(t.used, name))} of ${amount(name, t.capacity[name])}`} />`;
   return html`<div class="figures">
@@ -51,6 +53,7 @@ function Figures({data, queue, period}) {
   </div>`;
 }
 
+/** @param {{data: wire.DashboardMetrics}} props */
 function Charts({data}) {
   const {times, done, failed} = data, shared = {times, onZoom: zoom};
   return html`<div class="columns even">

@@ -7,6 +7,7 @@ import {count} from '../lib/format.js';
 import {useGet} from '../lib/poll.js';
 import {href} from '../lib/router.js';
 
+/** @param {{queue: wire.OpsQueueInfo}} props */
 function QueueActions({queue: {name, paused, most, effective_weight}}) {
   const update = (body, text) => call('PATCH', 'queues/' + encodeURIComponent(name), {body}).then(() => `${text} the queue ${name}.`);
   const pause = () => ask({title: `Pause the queue ${name}?`, body: 'No new tasks start. Running tasks continue.', verb: 'Pause', run: () => update({paused: true}, 'Paused')});

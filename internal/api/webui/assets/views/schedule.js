@@ -17,6 +17,7 @@ function Cell({id, state, label, reused}) {
   return html`<a class="cell ${tone} ${reused ? 'reused' : ''}" href=${taskHref(id)} title=${text} aria-label=${text}><${Icon} name=${tone} /></a>`;
 }
 
+/** @param {wire.DashboardRunGrid} props */
 function Grid({runs, steps}) {
   const box = useRef();
   runs = [...runs].reverse();
@@ -33,6 +34,7 @@ function Grid({runs, steps}) {
   </table></div>`;
 }
 
+/** @param {{run: wire.DashboardScheduleRun}} props */
 function RunAction({run}) {
   if (!owns(run.owner)) return null;
   if (!run.ended) return html`<button onClick=${() => confirmAction('cancel', [run.id], `${run.kind} ${short(run.id)}`)}>Cancel</button>`;

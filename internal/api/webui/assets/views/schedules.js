@@ -10,6 +10,7 @@ const pageSize = 50;
 
 export const ScheduleState = ({state}) => html`<${State} state=${state} tone=${state === 'active' ? 'done' : undefined} />`;
 
+/** @param {{schedule: wire.OpsSchedule}} props */
 export function ScheduleActions({schedule: {name, owner, state}}) {
   const post = (action, body) => call('POST', `schedules/${encodeURIComponent(name)}/${action}`, {body});
   const run = () => ask({title: `Run ${name} now?`, body: 'The scheduled runs are not affected.', verb: 'Run now', run: async () => `Submitted ${name} as ${short((await post('run')).id)}.`});

@@ -24,6 +24,7 @@ async function readResult(id, signal) {
   return text;
 }
 
+/** @param {{task: wire.OpsDetails}} props */
 function Result({task}) {
   const poll = usePoll(task.id, signal => readResult(task.id, signal), 0), stored = textOf(task.last.result);
   const text = poll.data ?? (poll.error && stored ? stored : undefined);
@@ -36,6 +37,7 @@ function Result({task}) {
   <//>`;
 }
 
+/** @param {{task: wire.OpsDetails}} props */
 function Files({task}) {
   const poll = usePoll(task.id, async signal => {
     const files = [];
@@ -53,6 +55,7 @@ function Files({task}) {
   <//>`;
 }
 
+/** @param {{task: wire.OpsDetails}} props */
 function Attempts({task}) {
   const current = task.current && {...task.current, started: task.current.assigned, outcome: task.phase};
   const attempts = [...task.runs, current].filter(Boolean).slice(-maxAttempts).reverse();
@@ -67,8 +70,10 @@ function Attempts({task}) {
   ]} /><//>`;
 }
 
+/** @param {{task: wire.OpsDetails, params: any}} props */
 function PlainTask({task, params}) {
-  const last = task.last ?? {}, mayRead = owns(task.owner), attempt = Number(params.attempt) || undefined, {progress, current} = task;
+  const last = task.last ?? /** @type {wire.TaskAttempt} */ ({});
+  const mayRead = owns(task.owner), attempt = Number(params.attempt) || undefined, {progress, current} = task;
   const facts = current
     ? [['Worker', html`<${WorkerLink} instance=${current.worker} />`], ['Running for', elapsed(current.assigned)],
       ['Progress', progress?.at && html`<><${Meter} used=${progress.part} total=${1} format=${percent} /> ${progress.text}<//>`]]

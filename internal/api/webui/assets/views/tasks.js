@@ -27,6 +27,7 @@ function BulkActions({selection, onSelect, filter, total}) {
 }
 
 export function Tasks({kind, params}) {
+  /** @type {Record<string, string>} */
   const filter = {kind, ...Object.fromEntries(filterNames.map(name => [name, params[name]]))};
   filter.q ??= params.name;
   const poll = useGet('tasks/search', {...filter, cursor: params.cursor}), {data} = poll;

@@ -9,6 +9,7 @@ import {useGet} from '../lib/poll.js';
 const lanesPerPage = 20, maxEvents = 30;
 
 // WorkerEvents lists the marks and the moves of a timeline, newest first.
+/** @param {{data: wire.DashboardTimeline}} props */
 export function WorkerEvents({data}) {
   const moves = movesOf(data.lanes.flatMap(lane => lane.bars.map(bar => ({...bar, worker: lane.worker}))));
   const events = [

@@ -10,6 +10,7 @@ import {TaskTable} from '../lib/task_table.js';
 import {WorkerEvents} from './timeline.js';
 import {DrainButton, Usage} from './workers.js';
 
+/** @param {{worker: wire.DashboardWorkerRow, withAction: boolean}} props */
 function Instance({worker, withAction}) {
   const chips = items => items?.length > 0 && html`<${Chips} items=${items} />`;
   const usage = resource => worker.capacity?.[resource] && html`<${Usage} worker=${worker} resource=${resource} />`;

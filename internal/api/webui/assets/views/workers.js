@@ -8,6 +8,7 @@ import {useGet} from '../lib/poll.js';
 
 const pageSize = 50;
 
+/** @param {{worker: wire.OpsWorker}} props */
 export function DrainButton({worker: {name, instance, state}}) {
   const set = draining => call('PUT', `workers/${encodeURIComponent(instance)}/drain`, {body: {draining}}).then(() => `${draining ? 'Drained' : 'Undrained'} ${name}.`);
   if (!isAdmin() || ['gone', 'draining'].includes(state)) return null;
@@ -17,6 +18,7 @@ export function DrainButton({worker: {name, instance, state}}) {
   <//>`;
 }
 
+/** @param {{worker: wire.DashboardWorkerRow, resource: string}} props */
 export const Usage = ({worker, resource}) => html`<${Meter} used=${usedOf(worker.used, resource)} total=${worker.capacity?.[resource]} format=${n => amount(resource, n)} />`;
 
 export function Workers({params}) {

@@ -29,6 +29,7 @@ function edgePath(graph, {from, to}) {
   }).join('');
 }
 
+/** @param {{node: wire.DashboardGraphNode, index: number, at: any}} props */
 function Node({node, index, at}) {
   const {step} = node, tone = step ? toneOf(step.state) : groups.find(([group]) => node.groups[group])[0];
   const parts = step ? step.elements && elementParts(step.elements) : groups.map(([group]) => [group, node.groups[group] ?? 0]).reverse();
@@ -41,6 +42,7 @@ function Node({node, index, at}) {
   </a>`;
 }
 
+/** @param {wire.DashboardWorkflowGraph} props */
 function Drawing({nodes, edges}) {
   const graph = useMemo(() => place(nodes, edges), [nodes.length, JSON.stringify(edges)]), {width, height} = graph.graph(), box = useRef();
   useLayoutEffect(() => { // Scroll to the first node that needs attention.
@@ -56,6 +58,7 @@ function Drawing({nodes, edges}) {
   </div></div>`;
 }
 
+/** @param {{task: wire.OpsDetails, params: any}} props */
 export function Workflow({task, params}) {
   const {q, group, node, offset} = params, poll = useGet(`tasks/${task.id}/graph`, {q, group, node, offset}, task.ended ? 0 : 1000), {data} = poll;
   if (!data) return html`<${Pending} poll=${poll} />`;

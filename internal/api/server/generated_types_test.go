@@ -1,0 +1,179 @@
+package server
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/mwqueue/mw/internal/api"
+)
+
+func TestEveryPropertyHasADescription(t *testing.T) {
+	t.Parallel()
+	var visit func(at string, value any)
+	visit = func(at string, value any) {
+		switch v := value.(type) {
+		case []any:
+			for _, item := range v {
+				visit(at, item)
+			}
+		case map[string]any:
+			if text, _ := v["description"].(string); text == "" && path.Base(path.Dir(at)) == "properties" {
+				t.Errorf("%s has no description; comment the field, and run: %s", at, regenerate)
+			}
+			for name, inner := range v {
+				visit(at+"/"+name, inner)
+			}
+		}
+	}
+	visit("#", decodeOpenAPI[any](t))
+}
+
+func decodeOpenAPI[T any](t *testing.T) (document T) {
+	t.Helper()
+	if err := json.Unmarshal(must(api.OpenAPI(newFixture(t).server.operations, "")), &document); err != nil {
+		t.Fatal(err)
+	}
+	return document
+}
+
+// TestGeneratedWireTypes derives the types of the Python package and of the web UI from the OpenAPI document.
+// The generator is in Go so that "make test" can detect stale files.
+func TestGeneratedWireTypes(t *testing.T) {
+	t.Parallel()
+	document := decodeOpenAPI[struct {
+		Paths      map[string]wirePath
+		Components struct{ Schemas map[string]*wireSchema }
+	}](t)
+	schemas := document.Components.Schemas
+	checkGenerated(t, "python/src/mwqueue/_wire.py", pythonSyntax.file(schemas))
+	checkGenerated(t, "internal/api/webui/wire.d.ts", typeScriptSyntax.file(schemas)+getResponseType(document.Paths))
+}
+
+type wirePath struct {
+	Get struct {
+		Responses map[string]struct {
+			Content map[string]struct{ Schema *wireSchema }
+		}
+	}
+}
+
+// getResponseType declares a TypeScript type that maps the path of a GET request to its response.
+func getResponseType(paths map[string]wirePath) string {
+	// The first match wins, and a parameter also matches slashes, so the longest patterns come first.
+	parameter := regexp.MustCompile(`\{\w+\}`)
+	fixed := func(route string) int { return len(parameter.ReplaceAllString(route, "")) }
+	routes := slices.Sorted(maps.Keys(paths))
+	slices.SortStableFunc(routes, func(a, b string) int { return fixed(b) - fixed(a) })
+	out := "\nexport type Get<Path> =\n"
+	for _, route := range routes {
+		if s := paths[route].Get.Responses["200"].Content[api.MediaJSON].Schema; s != nil {
+			pattern := parameter.ReplaceAllLiteralString(strings.TrimPrefix(route, "/v1/"), "${string}")
+			out += fmt.Sprintf("  Path extends `%s` ? %s :\n", pattern, typeScriptSyntax.expression(s))
+		}
+	}
+	return out + "  any;\n"
+}
+
+// A wireSchema is the subset of JSON Schema that the API uses.
+type wireSchema struct {
+	Ref                         string `json:"$ref"`
+	Type                        any    // a name or a list of names
+	Enum, Required              []string
+	AnyOf                       []*wireSchema
+	Items, AdditionalProperties *wireSchema
+	Properties                  map[string]*wireSchema
+}
+
+// A typeSyntax holds the format strings with which a language declares types.
+type typeSyntax struct {
+	header, declaration, required, optional string
+	literal, list, dictionary, unknown      string
+	literalSeparator                        string
+	scalars                                 map[string]string
+}
+
+var pythonSyntax = typeSyntax{
+	header: "# " + generatedNotice + `
+"""The JSON objects of the HTTP API. Import this module only if TYPE_CHECKING is true."""
+
+# ruff: noqa
+# fmt: off
+from typing import Any, Literal, NotRequired, TypedDict
+`,
+	declaration: "\n%[1]s = TypedDict(%[1]q, {\n%[2]s})\n",
+	required:    "    %q: '%s',\n",
+	optional:    "    %q: NotRequired['%s'],\n",
+	literal:     "Literal[%s]", literalSeparator: ", ", list: "list[%s]", dictionary: "dict[str, %s]", unknown: "Any",
+	scalars: map[string]string{"string": "str", "integer": "int", "number": "float", "boolean": "bool", "null": "None"},
+}
+
+var typeScriptSyntax = typeSyntax{
+	header:      "// " + generatedNotice + "\n// The JSON objects of the HTTP API, for JSDoc comments.\nexport as namespace wire;\n",
+	declaration: "\nexport interface %s {\n%s}\n",
+	required:    "  %q: %s;\n",
+	optional:    "  %q?: %s;\n",
+	literal:     "%s", literalSeparator: " | ", list: "Array<%s>", dictionary: "Record<string, %s>", unknown: "any",
+	scalars: map[string]string{"string": "string", "integer": "number", "number": "number", "boolean": "boolean", "null": "null"},
+}
+
+func (l typeSyntax) file(schemas map[string]*wireSchema) string {
+	out := l.header
+	for _, name := range slices.Sorted(maps.Keys(schemas)) {
+		s, fields := schemas[name], ""
+		for _, field := range slices.Sorted(maps.Keys(s.Properties)) {
+			format := l.optional
+			if slices.Contains(s.Required, field) {
+				format = l.required
+			}
+			fields += fmt.Sprintf(format, field, l.expression(s.Properties[field]))
+		}
+		out += fmt.Sprintf(l.declaration, wireTypeName(name), fields)
+	}
+	return out
+}
+
+// wireTypeName converts a component's name, such as "ops.Task", to an identifier, such as OpsTask.
+func wireTypeName(component string) string {
+	if component == "None" { // a keyword in Python
+		return "Empty"
+	}
+	return strings.ToUpper(component[:1]) + strings.ReplaceAll(component[1:], ".", "")
+}
+
+func (l typeSyntax) expression(s *wireSchema) string {
+	var choices []string
+	switch {
+	case s == nil || s.Ref == "" && s.Type == nil && s.AnyOf == nil:
+		return l.unknown
+	case s.Ref != "":
+		return wireTypeName(path.Base(s.Ref))
+	case s.Enum != nil:
+		for _, value := range s.Enum {
+			choices = append(choices, strconv.Quote(value))
+		}
+		return fmt.Sprintf(l.literal, strings.Join(choices, l.literalSeparator))
+	case s.AnyOf != nil:
+		for _, choice := range s.AnyOf {
+			choices = append(choices, l.expression(choice))
+		}
+		return strings.Join(choices, " | ")
+	}
+	for name := range strings.FieldsSeq(strings.Trim(fmt.Sprint(s.Type), "[]")) {
+		switch name {
+		case "array":
+			choices = append(choices, fmt.Sprintf(l.list, l.expression(s.Items)))
+		case "object":
+			choices = append(choices, fmt.Sprintf(l.dictionary, l.expression(s.AdditionalProperties)))
+		default:
+			choices = append(choices, l.scalars[name])
+		}
+	}
+	return strings.Join(choices, " | ")
+}
