@@ -315,20 +315,6 @@ func (s Spec) Encode() []byte {
 	return o.end()
 }
 
-// isSimple reports whether the spec sets no fields other than Key, Shell, Argv, Handler, Payload,
-// Name, Owner and Seal.
-func (s *Spec) isSimple() bool {
-	return s.Workflow == nil && s.StepOf == "" && s.Step == "" && s.ScheduledAt.IsZero() &&
-		s.EncryptedEnv == "" && s.Constraint == "" && !s.Exclusive && s.Signal == nil && s.Nodes == 0 && s.AttachKey == "" &&
-		s.Edited == nil && s.Debounce == nil && s.Labels == nil && s.Webhook == "" && s.Parent == "" && s.Depth == 0 &&
-		s.Inputs == nil && s.Interpreter == "" && s.Image == "" && s.PathPrefix == "" && s.DirID == "" && s.Secrets == nil &&
-		!s.Unique && s.KeyFor == 0 && s.Env == nil && s.Dir == "" && s.Stdin == nil && s.Timeout == 0 && s.Priority == 0 &&
-		s.Queue == "" && s.On == nil && s.Needs == nil && s.After == nil && !s.Held && s.HeldWith == "" && s.Control == "" &&
-		s.Task == "" && s.Retries == 0 && s.Backoff == Backoff{} && s.RetryOn == nil && s.FailOn == nil && s.At.IsZero() &&
-		s.Delay == 0 && s.Expire == 0 && !s.AtMostOnce && s.Grace == 0 && s.MaxMemory == 0 && s.Array == nil && s.Schedule == "" && s.RetryOf == "" && s.RetryRoot == "" && !s.RetryPartial && !s.RetryRemaining && !s.Singleton &&
-		s.OnSuccess == nil && s.OnFailure == nil && s.HookOf == "" && s.Requires == nil
-}
-
 // Validate returns an error if the spec is invalid.
 func (s Spec) Validate() error {
 	set := 0
@@ -381,10 +367,9 @@ func (s Spec) Validate() error {
 // Again returns a spec that resubmits the task with the given ID, to run immediately. It clears the
 // idempotency key, which belongs to the original task.
 func (s Spec) Again(id ID) Spec {
-	s.Key, s.Unique, s.KeyFor = "", false, 0
-	s.RetryOf, s.RetryRoot, s.RetryRemaining = id, cmp.Or(s.RetryRoot, s.RetryOf, id), false
-	s.Held, s.HeldWith, s.At, s.Delay = false, "", time.Time{}, 0 // a resubmitted task starts without waiting
-	if s.Debounce = nil; s.Edited != nil {
+	s.clearFirstRun()
+	s.RetryOf, s.RetryRoot = id, cmp.Or(s.RetryRoot, s.RetryOf, id)
+	if s.Edited != nil {
 		s.Edited = &Edited{Digest: s.Edited.Digest}
 	}
 	return s

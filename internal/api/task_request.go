@@ -6,25 +6,23 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/record/payloadlist"
 	"github.com/mwqueue/mw/internal/record/secret"
-	"github.com/mwqueue/mw/internal/syntax/units"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/values"
 )
 
-// A TaskRequest describes a task with the field names of workflow files. It is parsed separately
-// from the CLI's flags, because flags can read the files and environment of the parsing process.
+// A TaskRequest describes a task with the field names of workflow files. It has a field for each
+// row of [option.Table] that does not refer to the client's machine.
 type TaskRequest struct {
 	Run     json.RawMessage `json:"run,omitempty" doc:"A shell command line, or a list with a program and its arguments. With handler, the handler's argument, which can be any JSON value."`
 	Handler string          `json:"handler,omitempty" doc:"The name of a handler that workers have registered."`
@@ -94,19 +92,11 @@ type TaskRequest struct {
 
 // Spec converts the request to a task, without its dependencies.
 func (r TaskRequest) Spec() (spec task.Spec, elements submit.Elements, err error) {
-	spec = task.Spec{
-		Name: r.Name, Env: texts(r.Env), Secrets: texts(r.Secret), Dir: r.Dir, Image: r.Image, Nodes: r.Nodes, Stdin: r.Stdin, Priority: r.Priority, Held: r.Hold, On: texts(r.On),
-		At: r.At, Delay: task.Duration(r.In), Timeout: task.Duration(r.Timeout), Expire: task.Duration(r.Expire), Grace: task.Duration(r.Grace),
-		Retries: r.Retries, RetryOn: splitCommas(r.RetryOn), FailOn: splitCommas(r.FailOn), AtMostOnce: r.AtMostOnce,
-		OnFailure: r.hook(r.OnFailure), OnSuccess: r.hook(r.OnSuccess), Labels: texts(r.Label), Webhook: r.Webhook,
+	if spec, err = r.parseOptions(); err != nil {
+		return spec, elements, err
 	}
-	spec.Constraint, spec.Exclusive = r.Constraint, r.Exclusive
-	if r.Signal != "" {
-		spec.Signal = new(task.Signal)
-		if *spec.Signal, err = task.ParseSignal(r.Signal); err != nil {
-			return spec, elements, fmt.Errorf("signal: %w", err)
-		}
-	}
+	spec.Env, spec.Secrets, spec.Stdin = texts(r.Env), texts(r.Secret), r.Stdin
+	spec.OnFailure, spec.OnSuccess = r.hook(r.OnFailure), r.hook(r.OnSuccess)
 	if r.OnFailureHandler != "" {
 		if r.OnFailure != "" {
 			return spec, elements, errors.New(`give "on-failure" or "on-failure-handler", not both`)
@@ -116,10 +106,7 @@ func (r TaskRequest) Spec() (spec task.Spec, elements submit.Elements, err error
 	if r.InheritFiles {
 		spec.Inputs = &task.Inputs{Inherit: true}
 	}
-	if r.Queue != task.DefaultQueue {
-		spec.Queue = r.Queue
-	}
-	if err = cmp.Or(r.readRun(&spec), r.readKey(&spec), r.readDebounce(&spec), r.readNeeds(&spec), r.readBackoff(&spec), r.readLineage(&spec)); err == nil {
+	if err = cmp.Or(r.readRun(&spec), r.readLineage(&spec)); err == nil {
 		elements, err = r.readArray(&spec)
 	}
 	if err == nil {
@@ -136,13 +123,6 @@ func texts(m map[string]Text) (out map[string]string) {
 		out[name] = string(text)
 	}
 	return out
-}
-
-func splitCommas(l List) []string {
-	if len(l) == 0 {
-		return nil
-	}
-	return strings.Split(strings.ReplaceAll(strings.Join(l, ","), " ", ""), ",")
 }
 
 func (r TaskRequest) hook(line string) *task.Spec {
@@ -164,70 +144,6 @@ func (r TaskRequest) readRun(spec *task.Spec) error {
 		return cmp.Or(json.Unmarshal(r.Run, (*List)(&spec.Argv)), checkSurrogates(r.Run))
 	}
 	return errors.New(`a task needs "handler", or "run" with a command line or a list of arguments`)
-}
-
-func (r TaskRequest) readKey(spec *task.Spec) error {
-	switch {
-	case r.Unique != "" && (r.Key != "" || r.KeyFor != nil):
-		return errors.New(`"unique" cannot be combined with "key" or "key-for"`)
-	case r.KeyFor != nil && r.Key == "":
-		return errors.New(`"key-for" requires "key"`)
-	case r.KeyFor != nil:
-		spec.KeyFor = task.Duration(*r.KeyFor)
-	}
-	spec.Key, spec.Unique = cmp.Or(r.Unique, r.Key), r.Unique != "" || r.KeyFor != nil && *r.KeyFor == 0
-	return nil
-}
-
-func (r TaskRequest) readNeeds(spec *task.Spec) error {
-	if r.MaxMem != "" {
-		var ok bool
-		if spec.MaxMemory, ok = units.ParseSize(string(r.MaxMem)); !ok {
-			return fmt.Errorf("max-mem is %.40q, want a size such as 512M or 8G", r.MaxMem)
-		}
-	}
-	needs := make(map[string]Text)
-	maps.Copy(needs, r.Need)
-	for name, text := range map[string]Text{task.CPUs: r.CPUs, task.Memory: r.Mem, task.GPUs: r.GPUs} {
-		if text == "" || name == task.GPUs && text == "0" {
-			continue
-		}
-		if _, twice := needs[name]; twice {
-			return fmt.Errorf(`%s is set both in its own field and in "need"`, name)
-		}
-		needs[name] = text
-	}
-	for _, name := range slices.Sorted(maps.Keys(needs)) {
-		text := string(needs[name])
-		n, err := strconv.ParseInt(text, 10, 64)
-		if share, ok := units.ParseGPUShare(text); ok && name == task.GPUs {
-			name, n = task.MilliGPUs, share
-		} else if name == task.Memory {
-			var ok bool
-			if n, ok = units.ParseSize(text); !ok {
-				return fmt.Errorf("%s is %.40q, want a size such as 512M or 8G", name, text)
-			}
-		} else if err != nil {
-			return fmt.Errorf("%.40s is %.40q, want a whole number", name, text)
-		}
-		if spec.Needs == nil {
-			spec.Needs = make(task.Amounts)
-		}
-		spec.Needs[name] = n
-	}
-	return nil
-}
-
-func (r TaskRequest) readBackoff(spec *task.Spec) error {
-	if r.Backoff == "" {
-		return nil
-	}
-	first, most, ok := units.ParseRange(string(r.Backoff))
-	if !ok || first < time.Millisecond {
-		return fmt.Errorf("backoff is %.40q, want a range such as 1s..10m or a duration such as 30s", r.Backoff)
-	}
-	spec.Backoff = task.Backoff{First: task.Duration(first), Most: task.Duration(most)}
-	return nil
 }
 
 func (r TaskRequest) readArray(spec *task.Spec) (e submit.Elements, err error) {
@@ -304,21 +220,16 @@ func packValues(all []json.RawMessage, isCommand bool) (blocks [][]byte, firsts 
 // Dependencies parses the request's dependency fields. The steps parameter maps the names of the
 // tasks in the same workflow to their indexes; it is nil outside a workflow.
 func (r TaskRequest) Dependencies(steps map[string]int) (existing []ops.Dependency, within []task.StepAfter, err error) {
-	for _, field := range []struct {
-		name  string
-		ends  task.Ending
-		each  task.Each
-		texts List
-	}{
-		{"after", task.IfDone, "", r.After}, {"after-any", task.IfAny, "", r.AfterAny}, {"after-failed", task.IfFailed, "", r.AfterFailed},
-		{"each-from", task.IfDone, task.EachItem, r.EachFrom}, {"after-each", task.IfDone, task.EachElement, r.AfterEach},
-	} {
-		for _, text := range field.texts {
+	lists := map[string]List{
+		"after": r.After, "after-any": r.AfterAny, "after-failed": r.AfterFailed, "each-from": r.EachFrom, "after-each": r.AfterEach,
+	}
+	for _, o := range option.DependencyOptions() {
+		for _, text := range lists[o.Name] {
 			if i, ok := steps[text]; ok {
-				within = append(within, task.StepAfter{Step: i, If: field.ends, Each: field.each})
+				within = append(within, task.StepAfter{Step: i, If: o.After.If, Each: o.After.Each})
 				continue
 			}
-			dep := ops.Dependency{Source: field.name, After: task.After{If: field.ends, Each: field.each}}
+			dep := ops.Dependency{Source: o.Name, After: o.After}
 			switch kind, value, _ := strings.Cut(text, "="); {
 			case value != "" && kind == "key":
 				dep.Key = value
@@ -326,7 +237,7 @@ func (r TaskRequest) Dependencies(steps map[string]int) (existing []ops.Dependen
 				dep.Name = value
 			default:
 				if dep.Task, err = task.ParseID(text); err != nil {
-					return nil, nil, fmt.Errorf("%s: unknown task %.40q: want an ID, key=K, name=NAME or a task of the same workflow", field.name, text)
+					return nil, nil, fmt.Errorf("%s: unknown task %.40q: want an ID, key=K, name=NAME or a task of the same workflow", o.Name, text)
 				}
 			}
 			existing = append(existing, dep)

@@ -10,65 +10,25 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
-// A fieldRule states what the API does with one field of [task.Spec].
-type fieldRule uint8
-
-const (
-	settable fieldRule = 1 << iota // Callers may set the field in a stored spec.
-	public                         // Every viewer may read the field, not only the task's owner.
-)
-
-// specFields holds the rule for each JSON field of [task.Spec]. A field that is missing here is
-// neither settable nor public. A settable field that refers to another task or to stored data
-// needs a check in [call.admitSpec].
-var specFields = map[string]fieldRule{
-	"key": settable, "unique": settable | public, "key_for": settable | public,
-	"shell": settable | public, "argv": settable | public, "handler": settable | public, "interpreter": settable | public,
-	"payload": settable, "env": settable, "stdin": settable, "inputs": settable, "path_prefix": settable, "dir_id": settable, "secrets": settable,
-	"name": settable | public, "dir": settable | public, "image": settable | public, "nodes": settable | public, "attach_key": settable, "queue": settable | public, "priority": settable | public,
-	"on": settable | public, "needs": settable | public, "held": settable | public, "requires": settable | public,
-	"timeout": settable | public, "expire": settable | public, "grace": settable | public, "max_mem": settable | public,
-	"at": settable | public, "delay": settable | public, "at_most_once": settable | public,
-	"retries": settable | public, "backoff": settable | public, "retry_on": settable | public, "fail_on": settable | public,
-	"after": settable | public, "array": settable | public, "singleton": settable | public,
-	"constraint": settable | public, "exclusive": settable | public, "signal": settable | public,
-	"encrypted_env": settable, // It decrypts only for the owner and the command that it was made for.
-
-	"labels": settable | public, "parent": settable | public, "depth": settable | public, "webhook": settable,
-	"on_success": settable, "on_failure": settable,
-	"workflow": settable | public, // Its content is private; see publicSpec.
-	"owner":    settable | public, // Submitting overwrites the owner.
-
-	"seal":   0, // Submitting sets the seal.
-	"edited": 0, // Its digest depends on private fields.
-
-	"debounce": settable | public, // Submitting overwrites the fields that refer to other tasks.
-
-	"control": public, "task": public, "held_with": public, "schedule": public, "retry_of": public,
-	"retry_root": public, "retry_partial": public, "retry_remaining": public, "hook_of": public, "step_of": public, "step": public, "scheduled_at": public,
-}
-
-// specRules holds the JSON name and the rule of each field of [task.Spec], by index.
-var specRules = sync.OnceValue(func() []namedRule {
+// specRules holds the JSON name and the traits of each field of [task.Spec], by index. A settable field that
+// refers to another task or to stored data needs a check in [call.admitSpec].
+var specRules = sync.OnceValue(func() []option.Field {
 	t := reflect.TypeFor[task.Spec]()
-	rules := make([]namedRule, t.NumField())
-	for i := range rules {
-		rules[i].name, _, _ = strings.Cut(t.Field(i).Tag.Get("json"), ",")
-		rules[i].fieldRule = specFields[rules[i].name]
+	rules := make([]option.Field, t.NumField())
+	for _, rule := range option.Fields() {
+		field, _ := t.FieldByName(rule.Name)
+		rule.Name, _, _ = strings.Cut(field.Tag.Get("json"), ",")
+		rules[field.Index[0]] = rule
 	}
 	return rules
 })
-
-type namedRule struct {
-	name string
-	fieldRule
-}
 
 // admitSpec returns an error unless the caller may submit the spec. A task receives the results of
 // its dependencies, so a user's task may depend only on that user's tasks.
@@ -88,8 +48,8 @@ func (c *call) admitSpec(ctx context.Context, spec task.Spec) error {
 func (c *call) admitFields(ctx context.Context, spec task.Spec) error {
 	v := reflect.ValueOf(spec)
 	for i, rule := range specRules() {
-		if rule.fieldRule&settable == 0 && !v.Field(i).IsZero() {
-			return invalidf("the field %q of a spec cannot be set through the API", rule.name)
+		if rule.Is(option.Managed) && !v.Field(i).IsZero() {
+			return invalidf("the field %q of a spec cannot be set through the API", rule.Name)
 		}
 	}
 	if err := admitInputs(ctx, spec); err != nil {
@@ -176,7 +136,7 @@ func (c *call) mayRead(owner string) bool {
 func publicSpec(spec task.Spec) task.Spec {
 	v := reflect.ValueOf(&spec).Elem()
 	for i, rule := range specRules() {
-		if rule.fieldRule&public == 0 && v.Field(i).CanSet() {
+		if !rule.Is(option.Public) && v.Field(i).CanSet() {
 			v.Field(i).SetZero()
 		}
 	}

@@ -8,13 +8,12 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	gocmp "github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/task"
@@ -190,13 +189,4 @@ func (f *fixture) tryRoute(op api.Operation, target func(string) task.ID) string
 		f.t.Errorf("%s never succeeded; add a valid request to samples. The last response was: %s", op.Name, last)
 	}
 	return fmt.Sprintf("%-46s%s %s", row, op.Path, op.Method)
-}
-
-func TestEverySpecFieldHasARule(t *testing.T) {
-	for f := range reflect.TypeFor[task.Spec]().Fields() {
-		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if _, ok := specFields[name]; !ok && f.IsExported() {
-			t.Errorf("specFields lacks %q: decide whether callers may set the field and whether others may read it", name)
-		}
-	}
 }

@@ -27,7 +27,6 @@ import (
 	"errors"
 	"maps"
 	"strings"
-	"time"
 
 	"github.com/mwqueue/mw/task"
 )
@@ -152,17 +151,9 @@ func (k Key) mac(purpose string, object []byte, suffix string) string {
 }
 
 // covered clears the fields that the first part of a seal does not cover. A new field of the spec
-// is covered unless it is listed here.
+// is covered unless the option table marks it as unsealed.
 func covered(s task.Spec) task.Spec {
-	s.Seal, s.After, s.OnSuccess, s.OnFailure = "", nil, nil, nil // hooks have their own seals
-	s.Key, s.Unique, s.KeyFor, s.Singleton, s.Requires = "", false, 0, false, nil
-	s.RetryOf, s.RetryRoot, s.RetryPartial, s.RetryRemaining = "", "", false, false
-	s.Edited, s.Debounce, s.DirID = nil, nil, ""
-	s.StepOf, s.Step, s.ScheduledAt = "", "", time.Time{}
-	s.Priority, s.Queue, s.On, s.Needs, s.Held, s.HeldWith = 0, "", nil, nil, false, ""
-	s.Constraint, s.Exclusive = "", false
-	s.At, s.Delay, s.Expire, s.Timeout, s.Grace, s.MaxMemory = time.Time{}, 0, 0, 0, 0, 0
-	s.Retries, s.Backoff, s.RetryOn, s.FailOn, s.AtMostOnce = 0, task.Backoff{}, nil, nil, false
+	clearUnsealed(&s) // Hooks have their own seals.
 	if s.Array != nil {
 		shape := *s.Array
 		shape.Together, shape.MaxFails, shape.Chosen, shape.Digest = 0, 0, false, ""

@@ -1,11 +1,9 @@
 package cmdline
 
 import (
-	"fmt"
-	"strconv"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/syntax/units"
+	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -41,29 +39,9 @@ func ParseAmounts(c *cli.Context, flag string, pairs map[string]string) (amounts
 		if amounts == nil {
 			amounts = make(task.Amounts)
 		}
-		if amounts[name], err = ParseAmount(name, text); err != nil {
+		if amounts[name], err = option.ParseAmount(name, text); err != nil {
 			return nil, Usagef(c, "--%s: %v", flag, err)
 		}
 	}
 	return amounts, nil
-}
-
-// ParseAmount parses the amount of the named resource: a size such as 8G for memory, and an integer
-// for any other resource.
-func ParseAmount(name, text string) (int64, error) {
-	if name != task.Memory {
-		n, err := strconv.ParseInt(text, 10, 64)
-		if err != nil {
-			return 0, fmt.Errorf("%s is %q, want a whole number", name, text)
-		}
-		return n, task.CheckAmount(name, n)
-	}
-	n, ok := units.ParseSize(text)
-	if !ok {
-		return 0, fmt.Errorf("%s is %q, want a size such as 512M or 8G", name, text)
-	}
-	if n < 1 || n > task.MaxAmount {
-		return 0, fmt.Errorf("%s is %s, must be from 1K to %s", name, text, task.SizeText(task.MaxAmount))
-	}
-	return n, task.CheckAmount(name, n)
 }

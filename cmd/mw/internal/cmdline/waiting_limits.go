@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/record/backlog"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -23,7 +24,7 @@ func SizeFlag(c *cli.Context, name string) (int64, error) {
 	text := c.String(name)
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
-		n, err = ParseAmount(task.Memory, text)
+		n, err = option.ParseAmount(task.Memory, text)
 	}
 	if err != nil || n < 0 {
 		return 0, Usagef(c, "--%s is %q, want a number of bytes or a size such as 512M or 8G", name, text)

@@ -44,6 +44,9 @@ type Group struct {
 
 	PassesCode bool // exit with the first failed task's code instead of 1
 
+	Tag      bool   // prefix the output lines of array elements with their values
+	FetchDir string // receives the files of each finished task; optional
+
 	// Workflow is optional. If it is set, the group also waits for this workflow, whose state decides
 	// whether skipped tasks count as failures.
 	Workflow ops.Ref
@@ -172,7 +175,7 @@ func (c *Group) print(ctx context.Context, ref ops.Ref, r submit.Result, turn <-
 		stdout, stderr = early.writer(stdout), early.writer(stderr)
 		var err error
 		if spec.Array != nil || len(r.Last.Elements) > 0 { // a fan-out becomes an array after it is submitted
-			p := ElementPrinter{Client: c.client, Elements: ops.Selection{Ref: ref}, Stdout: stdout, Stderr: stderr, Ordered: true}
+			p := ElementPrinter{Client: c.client, Elements: ops.Selection{Ref: ref}, Stdout: stdout, Stderr: stderr, Ordered: true, Tag: c.Tag}
 			_, err = p.Follow(ctx)
 		} else if err = readOutputs(ctx, c.client, ref, r, stdout, stderr); err == nil && spec.Handler != "" {
 			err = printResult(r, stdout)
@@ -182,7 +185,12 @@ func (c *Group) print(ctx context.Context, ref ops.Ref, r submit.Result, turn <-
 		}
 		return ReportPartial(err)
 	})
-	noteFiles(r)
+	if c.FetchDir == "" {
+		noteFiles(r)
+	} else if err == nil || errors.Is(err, ErrIncomplete) {
+		download := Canceller{Client: c.client, Task: ref, FetchDir: c.FetchDir}
+		err = cmp.Or(download.fetch(ctx, r), err)
+	}
 	if c.stdout.Broken || c.stderr.Broken {
 		c.end(interrupt.Signal(syscall.SIGPIPE))
 	}

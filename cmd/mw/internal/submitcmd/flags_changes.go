@@ -22,13 +22,13 @@ func ChangeFlags() []cli.Flag {
 
 // ReadChanges parses the flags of [ChangeFlags].
 func ReadChanges(c *cli.Context) (changes retries.Changes, err error) {
-	var spec task.Spec
-	if err := readResources(c, &spec); err != nil {
+	spec, err := parseOptions(c, "cpus", "mem", "gpus", "need", "on")
+	if err != nil {
 		return changes, err
 	}
 	changes = retries.Changes{Needs: task.Amounts{}, On: spec.On}
 	if c.IsSet("gpus") {
-		changes.Needs[task.GPUs] = 0 // readResources omits a value of 0.
+		changes.Needs[task.GPUs] = 0 // The parser omits a value of 0.
 	}
 	for name, n := range spec.Needs {
 		changes.Needs[name] = n

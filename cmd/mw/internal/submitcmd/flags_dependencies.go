@@ -6,36 +6,17 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
 
-// dependencyConditions maps each dependency flag to the outcome that it requires of the dependency.
-var dependencyConditions = []struct {
-	flag string
-	ends task.Ending
-	each task.Each
-}{
-	{"after", task.IfDone, ""}, {"after-any", task.IfAny, ""}, {"after-failed", task.IfFailed, ""},
-	{"each-from", task.IfDone, task.EachItem}, {"after-each", task.IfDone, task.EachElement},
-}
-
-func dependencyFlags() []cli.Flag {
-	const category = "Dependencies"
-	return []cli.Flag{
-		&cli.StringSliceFlag{Category: category, Name: "after", Usage: "start after these `TASKS` have succeeded; give comma-separated IDs, key=K, or name=NAME for all tasks with that name; repeatable"},
-		&cli.StringSliceFlag{Category: category, Name: "after-any", Usage: "start after these `TASKS` have finished, whatever their outcome"},
-		&cli.StringSliceFlag{Category: category, Name: "after-failed", Usage: "start after these `TASKS` have failed; a cancelled task does not count as failed"},
-		&cli.StringSliceFlag{Category: category, Name: "after-each", Usage: "start each element of an array after the element with the same number in the array `TASK` has succeeded"},
-	}
-}
-
-// parseDependencies parses the flags of dependencyFlags. Only lists of IDs are split at commas,
+// parseDependencies parses the dependency flags. Only lists of IDs are split at commas,
 // because a key or name may contain commas.
 func parseDependencies(c *cli.Context) (all []ops.Dependency, err error) {
-	for _, f := range dependencyConditions {
-		for _, text := range c.StringSlice(f.flag) {
-			e := ops.Dependency{Source: "--" + f.flag, After: task.After{If: f.ends, Each: f.each}}
+	for _, f := range option.DependencyOptions() {
+		for _, text := range c.StringSlice(f.Name) {
+			e := ops.Dependency{Source: "--" + f.Name, After: f.After}
 			switch kind, value, _ := strings.Cut(text, "="); {
 			case value != "" && kind == "key":
 				e.Key = value

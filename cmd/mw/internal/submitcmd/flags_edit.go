@@ -24,8 +24,8 @@ func ReadEdit(c *cli.Context) (task.Edit, error) {
 	if err != nil {
 		return task.Edit{}, err
 	}
-	var start task.Spec
-	if err := readStart(c, &start); err != nil {
+	start, err := parseOptions(c, "at", "in")
+	if err != nil {
 		return task.Edit{}, err
 	}
 	e := task.Edit{Queue: c.String("to-queue"), At: start.At, Needs: changes.Needs, On: changes.On, Timeout: changes.Timeout, Without: c.StringSlice("without")}

@@ -29,16 +29,6 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// inputFlags returns the flags that move files to and from a task's scratch directory.
-func inputFlags() []cli.Flag {
-	const category = "Inputs and artifacts"
-	return []cli.Flag{
-		&cli.StringSliceFlag{Category: category, Name: "input", KeepSpace: true, Usage: "upload the file or directory `PATH` into the task's scratch directory; in an array, a placeholder such as {} gives each element its own file; repeatable"},
-		&cli.BoolFlag{Category: category, Name: "inherit-files", Usage: "copy the files that the task's dependencies left into its scratch directory"},
-		&cli.StringFlag{Category: category, Name: "fetch", Usage: "download the task's files into `DIR` when it finishes, overwriting existing files"},
-	}
-}
-
 // scratchFlag returns the name of a flag that requires a scratch directory, or "".
 func scratchFlag(c *cli.Context) string {
 	switch {

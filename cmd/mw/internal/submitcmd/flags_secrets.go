@@ -12,10 +12,6 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-func secretFlag() cli.Flag {
-	return &cli.StringSliceFlag{Name: "secret", Usage: "put the secret `NAME` into the environment variable NAME; VAR=NAME chooses the variable; see \"mw secret\"; repeatable"}
-}
-
 // readSecrets validates the --secret flags and stores them in spec and its hooks.
 func readSecrets(c *cli.Context, spec *task.Spec) error {
 	for _, text := range c.StringSlice("secret") {

@@ -17,14 +17,6 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// shellFlags returns the flags that choose a command's shell and inherited environment.
-func shellFlags() []cli.Flag {
-	return []cli.Flag{
-		&cli.StringFlag{Name: "shell", Usage: "run the command line and its hooks with `PROGRAM` -c, such as bash or /bin/zsh", DefaultText: "sh, or bash for bash syntax"},
-		&cli.StringFlag{Name: "export", Usage: "send this shell's environment variables: `WHICH` is ALL or NONE; ALL omits secrets and variables of the login session", DefaultText: "NONE"},
-	}
-}
-
 func isEach(c *cli.Context) bool     { return c.Command != nil && c.Command.Name == "each" }
 func isSchedule(c *cli.Context) bool { return c.Command != nil && c.Command.Name == "add" }
 

@@ -12,34 +12,21 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// startFlags returns the flags that delay a task's start, in the given help category.
-func startFlags(category string) []cli.Flag {
-	return []cli.Flag{
-		&cli.StringFlag{Category: category, Name: "at", Usage: "delay the start until `TIME`, such as 03:00, 'tomorrow 3:00' or '2027-01-05 03:00', in this machine's time zone", DefaultText: "no delay"},
-		&cli.DurationFlag{Category: category, Name: "in", Usage: "delay the start by `D`", DefaultText: "no delay"},
+// readTimeFlag parses a flag with a future time. An empty value yields the zero time.
+func readTimeFlag(c *cli.Context, name string) (at time.Time, err error) {
+	text := c.String(name)
+	if text == "" {
+		return at, nil
 	}
-}
-
-// readStart validates --at and --in and stores them in spec.
-func readStart(c *cli.Context, spec *task.Spec) (err error) {
-	if spec.Delay = task.Duration(c.Duration("in")); spec.Delay < 0 {
-		return cmdline.Usagef(c, "--in is %s, must not be negative", c.Duration("in"))
-	}
-	if c.String("at") == "" {
-		return nil
-	}
-	if spec.Delay > 0 {
-		return cmdline.Usagef(c, "give --at or --in, not both")
-	}
-	if _, zoned := parseAny(zonedLayouts, strings.ToUpper(strings.TrimSpace(c.String("at")))); !zoned {
+	if _, zoned := parseAny(zonedLayouts, strings.ToUpper(strings.TrimSpace(text))); !zoned {
 		if _, err := localzone.Load(); err != nil {
-			return cmdline.Usagef(c, "--at: %v: correct TZ, or give a UTC offset, as in 2027-01-05T03:00+09:00", err)
+			return at, cmdline.Usagef(c, "--%s: %v: correct TZ, or give a UTC offset, as in 2027-01-05T03:00+09:00", name, err)
 		}
 	}
-	if spec.At, err = readTime(c.String("at"), time.Now()); err != nil {
-		return cmdline.Usagef(c, "--at: %v", err)
+	if at, err = readTime(text, time.Now()); err != nil {
+		return at, cmdline.Usagef(c, "--%s: %v", name, err)
 	}
-	return nil
+	return at, nil
 }
 
 // These are the time layouts that --at accepts. The seconds may have a fractional part.

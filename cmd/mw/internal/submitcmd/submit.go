@@ -20,6 +20,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -37,23 +38,12 @@ func SubmitCommand() *cli.Command {
 			&cli.BoolFlag{Name: "detach", Aliases: []string{"d"}, Usage: "print the task's ID and exit without waiting"},
 			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "stream the output while the command runs"},
 			&cli.BoolFlag{Name: "pty", Usage: "run the command interactively, in a terminal on the worker; needs a direct connection to the worker"},
-			&cli.StringFlag{Name: "name", Usage: "name the task `NAME`, for listings and \"mw ps --name\""},
-			&cli.StringSliceFlag{Name: "env", Aliases: []string{"e"}, KeepSpace: true, Usage: "set the environment variable `K=V`; K alone copies the value from this shell; repeatable"},
-			secretFlag(),
-			labelFlag(),
-			&cli.StringFlag{Name: "dir", Usage: "use `DIR`, an absolute path on the worker, as the working directory (default: a scratch directory)"},
-			&cli.BoolFlag{Name: "here", Usage: "use the current directory as the working directory; it must also exist on the worker"},
-			&cli.BoolFlag{Name: "stdin", Usage: "send stdin to the command; the limit is 256 KiB unless the cluster has a blob store"},
 			&cli.StringFlag{Name: "script", Usage: "upload the script `FILE` and run it in the current directory with the given arguments; #MW and #SBATCH lines at its top set flags"},
-			&cli.StringFlag{Name: "handler", Usage: "call the handler (a function or program) that workers registered as `NAME`, with a JSON argument"},
-			&cli.StringFlag{Name: "queue", Usage: "submit to the queue `NAME`; only workers that serve this queue run the task", DefaultText: task.DefaultQueue},
-			&cli.IntFlag{Name: "priority", Usage: "set the priority to `N`, from -100 to 100; higher runs first: each point ranks the task as if it had been submitted one day earlier", DefaultText: "0"},
+		}, optionFlags("", option.Inputs), []cli.Flag{
 			cmdline.WaitIfFullFlag(),
-			&cli.BoolFlag{Name: "hold", Usage: "hold the task until you run \"mw release\""},
-			&cli.StringFlag{Name: "key", Usage: "use `K` as an idempotency key: repeating the submit returns the existing task; exits 64 if a different task has the key"},
-			&cli.DurationFlag{Name: "key-for", Usage: "keep the idempotency key reserved for `D` after the task finishes; 0 frees it immediately", DefaultText: "until the task is deleted from the history"},
-			&cli.StringFlag{Name: "unique", Usage: "deduplicate by the key `K`: if a waiting or running task has this key, use that task instead, even if its command differs"},
-		}, debounceFlags(), shellFlags(), inputFlags(), dependencyFlags(), resourceFlags(), policyFlags(), hookFlags(), arrayFlags(), fileFlags(), cmdline.ServiceFlags()),
+			&cli.StringFlag{Category: option.Inputs, Name: "fetch", Usage: "download the task's files into `DIR` when it finishes, overwriting existing files"},
+		}, optionFlags(option.Dependencies, option.Resources, option.Timing, option.Hooks, option.Arrays),
+			elementFlags(), fileFlags(), cmdline.ServiceFlags()),
 		Action: submitTask,
 	}
 }
@@ -226,7 +216,7 @@ func submitTask(c *cli.Context) error {
 	}
 	if spec.AwaitsItems() {
 		signal.Stop(signals) // The first signal cancels ctx; the second kills the process.
-		return attachAll(ctx, client, []task.Step{{Name: cmp.Or(spec.Name, spec.Shell, programOf(spec)), Spec: spec}}, ops.WorkflowRef{Steps: []ops.Ref{canceller.Task}})
+		return attachAll(c, client, []task.Step{{Name: cmp.Or(spec.Name, spec.Shell, programOf(spec)), Spec: spec}}, ops.WorkflowRef{Steps: []ops.Ref{canceller.Task}})
 	}
 	return attachSubmitted(ctx, signals, canceller, spec, c.Bool("follow"))
 }
@@ -255,40 +245,19 @@ func ParseSpec(c *cli.Context, argv []string) (task.Spec, error) {
 // parseSpecArgs is like [ParseSpec], but takes the positional arguments explicitly. args must be a
 // suffix of argv.
 func parseSpecArgs(c *cli.Context, argv, args []string) (task.Spec, error) {
-	spec := task.Spec{
-		Key:  c.String("key"),
-		Name: c.String("name"),
-		Dir:  c.String("dir"),
-
-		Priority: c.Int("priority"),
-		Queue:    c.String("queue"),
-		Held:     c.Bool("hold"),
-	}
-	if c.IsSet("unique") {
-		spec.Key, spec.Unique = c.String("unique"), true
-	} else if spec.Key != "" && c.IsSet("key-for") {
-		spec.KeyFor = task.Duration(c.Duration("key-for"))
-		spec.Unique = spec.KeyFor == 0
-	}
+	spec, err := parseOptions(c)
 	switch {
-	case c.IsSet("key") && c.IsSet("unique"):
-		return spec, cmdline.Usagef(c, "give --key or --unique, not both; --key still applies after the task has finished, and --unique does not")
+	case err != nil:
+		return spec, err
 	case c.IsSet("unique") && spec.Key == "":
 		return spec, cmdline.Usagef(c, "--unique (or MW_SUBMIT_UNIQUE) is empty")
-	case c.IsSet("key-for") && c.IsSet("unique") && os.Getenv("MW_SUBMIT_KEY_FOR") == "":
-		return spec, cmdline.Usagef(c, "--key-for cannot be used with --unique, whose key is released when the task finishes")
 	case c.IsSet("key") && spec.Key == "":
 		return spec, cmdline.Usagef(c, "--key (or MW_SUBMIT_KEY) is empty")
-	case c.IsSet("key-for") && spec.Key == "" && os.Getenv("MW_SUBMIT_KEY_FOR") == "":
-		return spec, cmdline.Usagef(c, "--key-for requires --key")
-	case spec.KeyFor < 0:
-		return spec, cmdline.Usagef(c, "--key-for is %s, must not be negative", c.Duration("key-for"))
 	case c.Bool("detach") && c.Bool("follow"):
 		return spec, cmdline.Usagef(c, "--follow cannot be combined with --detach")
 	case c.Bool("here") && spec.Dir != "":
 		return spec, cmdline.Usagef(c, "give --here or --dir, not both")
 	case c.Bool("here"):
-		var err error
 		if spec.Dir, err = os.Getwd(); err != nil {
 			return spec, fmt.Errorf("--here: %w", err)
 		}
@@ -316,24 +285,11 @@ func parseSpecArgs(c *cli.Context, argv, args []string) (task.Spec, error) {
 	if spec.Handler == "" && strings.TrimSpace(args[0]) == "" {
 		return spec, cmdline.Usagef(c, "%s needs a command, got an empty string", cmdline.CommandName(c))
 	}
-	if err := cmp.Or(readInputs(c, &spec), readPolicy(c, &spec), readHooks(c, &spec), readLabels(c, &spec), readWebhook(c, &spec), readResources(c, &spec), readStart(c, &spec), readDebounce(c, &spec)); err != nil {
+	if err := cmp.Or(readInputs(c, &spec), readHooks(c, &spec)); err != nil {
 		return spec, err
 	}
 	if _, err := parseDependencies(c); err != nil {
 		return spec, err
-	}
-	if c.IsSet("queue") {
-		if err := task.CheckQueue(spec.Queue); err != nil {
-			return spec, cmdline.Usagef(c, "--queue: %v", err)
-		}
-		if spec.Queue == task.DefaultQueue {
-			// Store the default queue as "", so that a repeated submit with the same idempotency
-			// key has the same spec whether or not it names that queue.
-			spec.Queue = ""
-		}
-	}
-	if spec.Priority != spec.Urgency() {
-		return spec, cmdline.Usagef(c, "--priority is %d, must be from %d to %d", spec.Priority, -task.MaxPriority, task.MaxPriority)
 	}
 	if err := cmp.Or(readEnv(c, &spec), readSecrets(c, &spec), readShell(c, &spec), readExport(c, &spec)); err != nil {
 		return spec, err

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -16,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -23,21 +23,11 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-const arrayCategory = "Job arrays"
-
-// arrayFlags returns the flags of "mw submit" for job arrays.
-func arrayFlags() []cli.Flag {
-	return append([]cli.Flag{
-		&cli.StringFlag{Category: arrayCategory, Name: "array", Usage: "submit a job array with one element for each of the `NUMBERS`, such as 1-1000, 0-99:10 (step 10), 1,5,9-12 or 1-1000%8 (8 at a time); the number replaces {} and is set in MW_INDEX"},
-	}, slices.Concat(fanOutFlags(), elementFlags())...)
-}
-
-// elementFlags returns the flags that control the output and failure handling of array elements.
+// elementFlags returns the flags that control the output of array elements.
 func elementFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.BoolFlag{Category: arrayCategory, Name: "ordered", Aliases: []string{"k"}, Usage: "print outputs in element order instead of completion order"},
-		&cli.BoolFlag{Category: arrayCategory, Name: "tag", Usage: "prefix each output line with the element's value and a tab"},
-		&cli.IntFlag{Category: arrayCategory, Name: "max-fails", Usage: "cancel the remaining elements after `N` have failed", DefaultText: "never"},
+		&cli.BoolFlag{Category: option.Arrays, Name: "ordered", Aliases: []string{"k"}, Usage: "print outputs in element order instead of completion order"},
+		&cli.BoolFlag{Category: option.Arrays, Name: "tag", Usage: "prefix each output line with the element's value and a tab"},
 	}
 }
 
@@ -47,8 +37,8 @@ func readArray(c *cli.Context, spec *task.Spec) (e submit.Elements, err error) {
 		return readFanOut(c, spec)
 	}
 	if !c.IsSet("array") {
-		for _, f := range elementFlags() {
-			if name := f.Names()[0]; c.IsSet(name) && os.Getenv("MW_SUBMIT_"+cmdline.EnvName(name)) == "" {
+		for _, name := range []string{"ordered", "tag", "max-fails"} {
+			if c.IsSet(name) && os.Getenv("MW_SUBMIT_"+cmdline.EnvName(name)) == "" {
 				return e, cmdline.Usagef(c, "--%s requires --array", name)
 			}
 		}

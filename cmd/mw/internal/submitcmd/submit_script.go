@@ -233,7 +233,7 @@ func (s *batchScript) readFlags(c *cli.Context) error {
 			if cmdline.IsListFlag(cmdline.FlagByName(c.Command.Flags, f.Name)) {
 				what = overrideKey(f.Name, f.Value)
 			}
-			if taken[what] || slices.ContainsFunc(fieldUnless[f.Name], func(name string) bool { return taken[name] }) {
+			if taken[what] || slices.ContainsFunc(overridingFlags(f.Name), func(name string) bool { return taken[name] }) {
 				continue
 			}
 			s.flags = append(s.flags, f)

@@ -4,72 +4,58 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/taskfile"
 	"github.com/urfave/cli/v2"
 )
-
-// Each flag of "mw submit" that configures a task has a workflow file field with the same name.
-// Fields are parsed as flags, so both share the same features and validation.
 
 // invocationFlags lists the flags that control "mw submit" itself rather than the task. They have
 // no workflow file field.
 var invocationFlags = []string{"detach", "wait-if-full", "follow", "pty", "fetch", "ordered", "tag", "script", "file", "param", "id-only", "dry-run", "schema"}
 
-// fieldKinds lists the workflow file fields whose value syntax differs from the corresponding flag.
-var fieldKinds = map[string]taskfile.Kind{
-	"env": taskfile.Pairs, "secret": taskfile.Pairs, "need": taskfile.Pairs, "on": taskfile.Pairs, "label": taskfile.Pairs,
-	"after": taskfile.Tasks, "after-any": taskfile.Tasks, "after-failed": taskfile.Tasks, "after-each": taskfile.Tasks,
-	"input": taskfile.List, "each": taskfile.List, "each-from": taskfile.Tasks,
-	"array": taskfile.List, "retry-on": taskfile.List, "fail-on": taskfile.List, // comma-separated in the flag
-	"stdin": taskfile.Text, // The field holds the input text, whereas the --stdin flag is a boolean.
+// fieldKinds maps the types of options to their syntax in a workflow file. The other types are text.
+var fieldKinds = map[option.Type]taskfile.Kind{
+	option.Number: taskfile.Number, option.Switch: taskfile.Switch, option.Duration: taskfile.Duration,
+	option.List: taskfile.List, option.Ranges: taskfile.List, option.Pairs: taskfile.Pairs, option.Tasks: taskfile.Tasks,
 }
 
-// fieldUnless maps a field to the fields that conflict with it. If one of those is set, the field's
-// default does not apply. The same map decides which command-line flags override a script's
-// directives. fieldWith maps a field to the field that it requires. See [taskfile.Field].
-var (
-	fieldUnless = map[string][]string{
-		"image": {"handler"}, "here": {"dir"}, "dir": {"here"}, "at": {"in"}, "in": {"at"}, "retries": {"at-most-once"}, "at-most-once": {"retries"},
-		"key": {"unique"}, "unique": {"key"}, "key-for": {"unique"}, "detach": {"follow"}, "follow": {"detach"},
+// overridingFlags returns the other flags that override a script's directive for the named flag.
+func overridingFlags(name string) []string {
+	switch name {
+	case "detach":
+		return []string{"follow"}
+	case "follow":
+		return []string{"detach"}
 	}
-	fieldWith = map[string]string{"backoff": "retries", "retry-on": "retries", "fail-on": "retries", "key-for": "key", "max-fails": "array"}
-)
+	return option.Find(name).Unless
+}
 
 // taskFormat returns the fields that a task in a workflow file can have.
 func taskFormat() taskfile.Format {
 	format := taskfile.Format{Nearest: cmdline.ClosestName, TopLevel: topLevelFields}
-	for _, f := range newSubmitCommand().Flags {
-		name := f.Names()[0]
-		// Skip one-letter flags. They are the short aliases of repeatable flags, which package cmdline
-		// registers as separate flags.
-		if cmdline.IsGlobal(f) || slices.Contains(invocationFlags, name) || len(name) == 1 {
-			continue
+	for _, o := range option.Table {
+		field := taskfile.Field{
+			Name: o.Name, Kind: fieldKinds[o.Type], About: strings.ReplaceAll(o.Help, "`", ""),
+			Unless: o.Unless, Calls: o.Name == "handler",
 		}
-		field := taskfile.Field{Name: name, About: strings.ReplaceAll(cmdline.FlagUsage(f), "`", ""), Unless: fieldUnless[name], With: fieldWith[name], Calls: name == "handler"}
-		switch cmdline.UnwrapFlag(f).(type) {
-		case *cli.BoolFlag:
-			field.Kind = taskfile.Switch
-		case *cli.IntFlag:
-			field.Kind = taskfile.Number
-		case cmdline.DurationFlag:
-			field.Kind = taskfile.Duration
-		}
-		if kind, ok := fieldKinds[name]; ok {
-			field.Kind = kind
+		if len(o.Requires) == 1 {
+			field.With = o.Requires[0]
 		}
 		format.Fields = append(format.Fields, field)
 	}
 	return format
 }
 
-// newSubmitCommand returns a fresh "mw submit" command whose flags have not been parsed.
+// newSubmitCommand returns a fresh "mw submit" command that has a flag for every field of a workflow file.
 func newSubmitCommand() *cli.Command {
 	command := SubmitCommand()
 	cmdline.SetUpCommand(command, "MW")
+	for _, name := range option.Names(option.NoFlag) {
+		command.Flags = append(command.Flags, cmdline.CacheFlagNames([]cli.Flag{optionFlag(option.Find(name))})...)
+	}
 	return command
 }
 

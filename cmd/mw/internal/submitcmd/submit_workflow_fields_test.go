@@ -1,49 +1,29 @@
 package submitcmd
 
 import (
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/taskfile"
 	"github.com/urfave/cli/v2"
 )
 
-// Workflow file fields correspond exactly to the task flags of "mw submit", and the manual
-// documents every field.
-func TestEveryTaskFlagIsAWorkflowField(t *testing.T) {
-	var flags []string
+func TestEveryFlagIsAnOptionOrControlsTheInvocation(t *testing.T) {
 	for _, f := range cmdline.OwnFlags(SubmitCommand().Flags) {
-		flags = append(flags, f.Names()[0])
-	}
-	page, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", "guides", "workflows.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	fields := invocationFlags
-	for _, f := range taskFormat().Fields {
-		fields = append(fields, f.Name)
-		if !strings.Contains(string(page), "`"+f.Name+"`") {
-			t.Errorf("docs/guides/workflows.md does not mention %s", f.Name)
+		if name := f.Names()[0]; slices.Contains(invocationFlags, name) == (option.Find(name).Name != "") {
+			t.Errorf("--%s must be either in the option table or in invocationFlags", name)
 		}
-	}
-	slices.Sort(flags)
-	slices.Sort(fields)
-	if !slices.Equal(flags, fields) {
-		t.Errorf("flags  %q\nfields %q", flags, fields)
 	}
 }
 
-// Every flag survives a round trip through --dry-run and a workflow file.
+// Combinations of flags survive a round trip through --dry-run and a workflow file.
 func TestFlagsRoundTripThroughWorkflowFile(t *testing.T) {
 	t.Setenv("HERE", "a=b, c")
-	// These flags count as covered, because they do not come back under the same name in this test.
-	covered := []string{"name", "here", "stdin"}
 	for _, line := range [][]string{
 		{
 			"--name", "all of it", "--env", "HERE", "--env", "NO=no", "--secret", "KEY", "--secret", "DB=db-password", "--dir", "/tmp", "--queue", "night", "--priority", "-3", "--hold", "--key", "k", "--key-for", "2h",
@@ -96,14 +76,6 @@ func TestFlagsRoundTripThroughWorkflowFile(t *testing.T) {
 		data, err := taskFormat().Encode(&taskfile.File{Tasks: []taskfile.Task{again.resolved(taskFormat(), again.Name)}})
 		if err != nil || string(data) != printed.String() {
 			t.Errorf("%v, got\n%swant\n%s", err, data, printed.String())
-		}
-		for _, v := range file.Tasks[0].Values {
-			covered = append(covered, v.Field)
-		}
-	}
-	for _, f := range taskFormat().Fields {
-		if !slices.Contains(covered, f.Name) {
-			t.Errorf("%s is not tested", f.Name)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package submitcmd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/submit"
@@ -95,7 +97,7 @@ func submitFile(c *cli.Context) error {
 		return attachSubmitted(c.Context, signals, canceller, plan[0].Spec, false)
 	}
 	signal.Stop(signals) // The first signal cancels c.Context; the second kills the process.
-	return attachAll(c.Context, client, plan, ref)
+	return attachAll(c, client, plan, ref)
 }
 
 // joinedSteps returns the steps of a workflow that --unique has matched. They are marked as unique, so
@@ -194,7 +196,7 @@ func parseTask(c *cli.Context, t taskfile.Task, cache flagCache) (fileTask, erro
 		case v.Field == "stdin":
 			stdin = task.Stdin(v.Texts[0])
 			continue
-		case fieldKinds[v.Field] == taskfile.List && v.Field != "each" && v.Field != "input":
+		case option.Find(v.Field).Type == option.Ranges:
 			v.Texts = []string{strings.Join(v.Texts, ",")}
 		}
 		given = append(given, v)
@@ -223,19 +225,36 @@ func parseTask(c *cli.Context, t taskfile.Task, cache flagCache) (fileTask, erro
 		ft.spec.Key, ft.spec.Unique, ft.spec.KeyFor = "", false, 0
 	}
 	ft.typed = ft.spec
-	if ft.elements, err = readArray(ft.flags, &ft.spec); err == nil {
-		err = ft.spec.Validate()
+	if slices.ContainsFunc(t.After, func(l taskfile.Link) bool { return l.Field == "each-from" }) {
+		err = readEachFrom(ft.flags, &ft.spec)
+		if strings.HasPrefix(ft.typed.Shell, ft.spec.Shell) { // Trailing white space is part of stored key digests.
+			ft.spec.Shell = ft.typed.Shell
+		}
+	} else {
+		ft.elements, err = readArray(ft.flags, &ft.spec)
 	}
-	return ft, err
+	return ft, cmp.Or(err, readJobs(ft.flags, &ft.spec), ft.spec.Validate())
+}
+
+// readJobs stores the field "jobs" in a spec that already has its array.
+func readJobs(c *cli.Context, spec *task.Spec) error {
+	switch {
+	case c.Int("jobs") == 0:
+	case spec.Array == nil:
+		return cmdline.Usagef(c, "--jobs requires --array or --each")
+	default:
+		spec.Array.Together = c.Int("jobs")
+	}
+	return nil
 }
 
 // step returns the task as a step of a workflow's plan.
 func (t fileTask) step() task.Step {
 	s := task.Step{Name: t.Name, Spec: t.spec, Values: t.elements.Values, Chosen: workflow.Chosen(t.elements.Chosen)}
 	for _, l := range t.After {
-		for _, f := range dependencyConditions {
-			if f.flag == l.Field {
-				s.After = append(s.After, task.StepAfter{Step: l.Task, If: f.ends, Each: f.each})
+		for _, f := range option.DependencyOptions() {
+			if f.Name == l.Field {
+				s.After = append(s.After, task.StepAfter{Step: l.Task, If: f.After.If, Each: f.After.Each})
 			}
 		}
 	}
@@ -301,14 +320,17 @@ func detachAll(c *cli.Context, plan []task.Step, w ops.WorkflowRef) error {
 }
 
 // attachAll waits for a workflow's tasks in the foreground and prints each task's output when the
-// task finishes. The exit code comes from the first task that fails. A signal cancels ctx, and with
+// task finishes. The exit code comes from the first task that fails. A signal cancels c.Context, and with
 // it the tasks.
-func attachAll(ctx context.Context, client ops.Queue, plan []task.Step, w ops.WorkflowRef) error {
-	ctx, end := context.WithCancelCause(ctx)
+func attachAll(c *cli.Context, client ops.Queue, plan []task.Step, w ops.WorkflowRef) error {
+	ctx, end := context.WithCancelCause(c.Context)
 	defer end(nil)
 	defer console.IgnoreBrokenPipe()()
 	all := foreground.NewGroup(client, end)
 	all.PassesCode, all.Workflow = true, w.Ref
+	if !c.IsSet("file") {
+		all.Tag, all.FetchDir = c.Bool("tag"), c.String("fetch")
+	}
 	refs := w.Steps
 	for i, ref := range refs {
 		if !ref.Joined || !plan[i].Spec.Unique { // If --unique matched an existing task, a signal must not cancel that task.

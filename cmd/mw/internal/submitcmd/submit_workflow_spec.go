@@ -11,6 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/taskfile"
@@ -19,10 +20,10 @@ import (
 
 var (
 	// topLevelFields lists the task fields that a workflow file can also set for the whole workflow.
-	topLevelFields = []string{"name", "unique", "debounce", "max-delay", "successor", "label", "on-failure", "on-success", "webhook"}
+	topLevelFields = option.Names(option.TopLevel)
 
 	// workflowFlags lists the task flags that apply to the whole workflow if they accompany --file.
-	workflowFlags = append([]string{"after", "after-any", "after-failed", "at", "in"}, topLevelFields...)
+	workflowFlags = option.Names(option.TopLevel | option.WholeWorkflow)
 )
 
 // A workflowFile is a parsed workflow file, combined with the flags of the command line.
@@ -142,6 +143,9 @@ func (w *workflowFile) readOptions(c *cli.Context, format taskfile.Format) (err 
 // paramsKey is the context key for the parameters of the workflow that is being parsed.
 type paramsKey struct{}
 
+// inWorkflowFile reports whether the flags come from a workflow file.
+func inWorkflowFile(c *cli.Context) bool { return c.Context.Value(paramsKey{}) != nil }
+
 // isParam reports whether a workflow parameter provides the environment variable.
 func isParam(c *cli.Context, name string) bool {
 	params, _ := c.Context.Value(paramsKey{}).(map[string]string)
@@ -183,7 +187,7 @@ func readParams(c *cli.Context, file *taskfile.File) (map[string]string, error) 
 
 // hasDependencies reports whether the values name tasks that already exist.
 func hasDependencies(values []taskfile.Value) bool {
-	return slices.ContainsFunc(values, func(v taskfile.Value) bool { return fieldKinds[v.Field] == taskfile.Tasks })
+	return slices.ContainsFunc(values, func(v taskfile.Value) bool { return option.Find(v.Field).Type == option.Tasks })
 }
 
 // resolveDependencies adds the dependencies on existing tasks to the workflow and its steps.

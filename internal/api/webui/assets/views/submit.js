@@ -5,6 +5,7 @@ import {Card, Header, Notice, Pending, taskHref} from '../lib/components.js';
 import {Field, notify} from '../lib/dialogs.js';
 import {gpusOf, pairs, short} from '../lib/format.js';
 import {RawJSON} from '../lib/json.js';
+import {copiedOptions} from '../lib/options.js';
 import {useGet} from '../lib/poll.js';
 import {href, navigate} from '../lib/router.js';
 
@@ -26,25 +27,35 @@ function parsePairs(text, what) {
 }
 
 const quote = word => /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+const commandLine = spec => spec.shell ?? spec.argv?.map(quote).join(' ') ?? '';
 
 // fieldsOf returns the form's initial texts for a spec.
 function fieldsOf(spec = {}) {
   const text = value => String(value ?? '');
   return {
-    run: spec.handler ? text(spec.payload) : spec.shell ?? spec.argv?.map(quote).join(' ') ?? '', handler: text(spec.handler), name: text(spec.name),
+    run: spec.handler ? text(spec.payload) : commandLine(spec), handler: text(spec.handler), name: text(spec.name),
     queue: text(spec.queue), priority: text(spec.priority), timeout: text(spec.timeout), retries: text(spec.retries), in: '', dir: text(spec.dir),
     cpus: text(spec.needs?.cpus), mem: sizeText(spec.needs?.mem), gpus: text(gpusOf(spec.needs) || ''), env: pairs(spec.env).join('\n'), labels: pairs(spec.labels).join('\n'),
   };
 }
 
-// inherited returns the settings of a copied spec that have no field in the form.
+// optionTexts converts the fields whose stored form differs from the option's syntax.
+const optionTexts = {
+  'max-mem': sizeText,
+  signal: ({to, name, before = '0s'}) => `${to ? to + ':' : ''}${name}@${before}`,
+  backoff: ({first = '1s', most = '10m'}) => `${first}..${most}`,
+  'on-failure': commandLine,
+  'on-success': commandLine,
+};
+
+// inherited returns the options of a copied spec. The form's fields override them.
 function inherited(spec = {}) {
   const {cpus, mem, gpus, milligpus, ...need} = spec.needs ?? {};
-  return {
-    need, on: spec.on, image: spec.image, webhook: spec.webhook, constraint: spec.constraint, exclusive: spec.exclusive,
-    secret: spec.secrets, stdin: spec.stdin, shell: spec.interpreter, grace: spec.grace, expire: spec.expire, 'max-mem': sizeText(spec.max_mem),
-    'retry-on': spec.retry_on, 'fail-on': spec.fail_on, 'at-most-once': spec.at_most_once, 'on-failure': spec.on_failure?.shell, 'on-success': spec.on_success?.shell,
-  };
+  const options = {need, 'on-failure-handler': spec.on_failure?.handler};
+  for (const [name, field] of Object.entries(copiedOptions)) {
+    options[name] = spec[field] && name in optionTexts ? optionTexts[name](spec[field]) : spec[field];
+  }
+  return options;
 }
 
 function requestOf(form, original) {
@@ -97,7 +108,7 @@ function Form({task, isEdit}) {
   };
   const field = (name, label, more) => html`<${Field} name=${name} label=${label} value=${initial[name]} ...${more} />`;
   return html`<form class="task-form" onSubmit=${submit} onInput=${newKey}>
-    ${task && !isEdit && html`<${Notice} tone="waiting">The copy has no dependencies, input files, keys, signals or custom backoff.<//>`}
+    ${task && !isEdit && html`<${Notice} tone="waiting">The copy has no dependencies, input files, keys or start time.<//>`}
     ${!isEdit && html`<${Card} title="Command" padded>
       ${field('run', 'Command line', {multiline: true, placeholder: 'echo hello', hint: 'With a handler, this is the handler’s argument in JSON.'})}
       <div class="fields">${field('name', 'Name')}${field('handler', 'Handler')}${field('dir', 'Working directory', {placeholder: 'a scratch directory'})}</div>

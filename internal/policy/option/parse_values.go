@@ -1,0 +1,143 @@
+package option
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/internal/record/webhook"
+	"github.com/mwqueue/mw/internal/syntax/constraint"
+	"github.com/mwqueue/mw/internal/syntax/units"
+	"github.com/mwqueue/mw/task"
+)
+
+func parseLabels(p *parser, value any) error {
+	p.spec.Labels = value.(map[string]string)
+	for _, name := range slices.Sorted(maps.Keys(p.spec.Labels)) {
+		if err := task.CheckLabel(name, p.spec.Labels[name]); err != nil {
+			return p.named(err)
+		}
+	}
+	return nil
+}
+
+// parseQueue stores the default queue as "", so that naming it does not change the key digest.
+func parseQueue(p *parser, value any) error {
+	name := value.(string)
+	if name != task.DefaultQueue {
+		p.spec.Queue = name
+	}
+	return p.named(task.CheckQueue(name))
+}
+
+func parsePriority(p *parser, value any) error {
+	return storeInRange(p, value.(int), -task.MaxPriority, task.MaxPriority)
+}
+
+func parseRetries(p *parser, value any) error {
+	return storeInRange(p, value.(int), 0, task.MaxRetries)
+}
+
+func storeInRange(p *parser, n, least, most int) error {
+	if n < least || n > most {
+		return p.errorf("--%s is %d, must be from %d to %d", p.option.Name, n, least, most)
+	}
+	p.store(n)
+	return nil
+}
+
+func parseGrace(p *parser, value any) error {
+	if value.(time.Duration) > task.MaxGrace {
+		return p.errorf("--grace is %s, must be from 0 to %s", value, task.MaxGrace)
+	}
+	p.store(value)
+	return nil
+}
+
+func parseKeyFor(p *parser, value any) error {
+	p.store(value)
+	p.spec.Unique = p.spec.KeyFor == 0
+	return nil
+}
+
+func parseUnique(p *parser, value any) error {
+	p.spec.Key, p.spec.Unique = value.(string), true
+	return nil
+}
+
+func parseDebounce(p *parser, value any) error {
+	p.spec.Delay = task.Duration(value.(time.Duration))
+	p.spec.Debounce = &task.Debounce{Replace: true}
+	return parseSuccessor(p, true)
+}
+
+func parseMaxDelay(p *parser, value any) error {
+	most := task.Duration(value.(time.Duration))
+	switch {
+	case !p.has("debounce"):
+		return p.errorf("--max-delay requires --debounce")
+	case most == 0 || most < p.spec.Delay:
+		return p.errorf("--max-delay is %s, must be positive and at least as long as --debounce", value)
+	}
+	p.spec.Debounce.MaxDelay = most
+	return nil
+}
+
+func parseSuccessor(p *parser, value any) error {
+	switch {
+	case !value.(bool):
+	case !p.spec.Unique:
+		return p.errorf("--debounce and --successor require --unique")
+	case p.spec.Debounce == nil:
+		p.spec.Debounce = &task.Debounce{}
+	}
+	return nil
+}
+
+func parseDelay(p *parser, value any) error {
+	if !p.has("debounce") { // A delay of 0 must not replace the debounce period.
+		p.store(value)
+	}
+	return nil
+}
+
+func parseConstraint(p *parser, value any) error {
+	p.spec.Constraint = value.(string)
+	return p.named(constraint.Check(p.spec.Constraint))
+}
+
+func parseSignal(p *parser, value any) error {
+	if value == "" {
+		return nil
+	}
+	signal, err := task.ParseSignal(value.(string))
+	p.spec.Signal = &signal
+	return p.named(err)
+}
+
+func parseBackoff(p *parser, value any) error {
+	if value == "" {
+		return nil
+	}
+	first, most, ok := units.ParseRange(value.(string))
+	if !ok || first < time.Millisecond {
+		return p.errorf("--backoff: got %.40q, want a range such as 1s..10m or a duration such as 30s", value)
+	}
+	p.spec.Backoff = task.Backoff{First: task.Duration(first), Most: task.Duration(most)}
+	return nil
+}
+
+// parseExitCodes only splits the list. [task.Spec.Validate] checks the items.
+func parseExitCodes(p *parser, value any) error {
+	if value != "" {
+		p.store(strings.Split(strings.ReplaceAll(value.(string), " ", ""), ","))
+	}
+	return nil
+}
+
+func parseWebhook(p *parser, value any) error {
+	p.spec.Webhook = value.(string)
+	_, err := webhook.HostOf(p.spec.Webhook)
+	return p.named(err)
+}
