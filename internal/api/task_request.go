@@ -112,6 +112,9 @@ func (r TaskRequest) Spec() (spec task.Spec, elements submit.Elements, err error
 	if err == nil {
 		err = spec.Validate()
 	}
+	if r.EachFrom != nil { // A fan-out must be valid as an array, but the master sets the real array.
+		spec.Array = nil
+	}
 	return spec, elements, err
 }
 
@@ -153,7 +156,7 @@ func (r TaskRequest) readArray(spec *task.Spec) (e submit.Elements, err error) {
 	case r.EachFrom != nil && (r.Array != nil || r.Values != nil || r.Jobs != 0 || r.MaxFails != 0):
 		return e, errors.New(`"each-from" cannot be combined with "array", "values", "jobs" or "max-fails"`)
 	case r.EachFrom != nil:
-		columns = workflow.ItemFields(*spec)
+		shape.Count, columns = 1, workflow.ItemFields(*spec)
 	case r.Array != nil && r.Values != nil:
 		return e, errors.New(`give "array" or "values", not both`)
 	case r.Array != nil:
@@ -178,9 +181,7 @@ func (r TaskRequest) readArray(spec *task.Spec) (e submit.Elements, err error) {
 		return e, nil
 	}
 	shape.Together, shape.MaxFails = cmp.Or(r.Jobs, shape.Together), r.MaxFails
-	if r.EachFrom == nil { // The master sets the array of a fan-out.
-		spec.Array = &shape
-	}
+	spec.Array = &shape
 	switch {
 	case err != nil, spec.Handler != "":
 	case len(spec.Argv) > 0:

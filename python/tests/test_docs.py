@@ -33,5 +33,5 @@ def test_page(page, module, mw_worker, mw_client, tmp_path, monkeypatch):
 
 
 def test_every_option_is_documented():
-    guide = (REPOSITORY / "docs/guides/python.md").read_text()
-    assert [name for name in mw.Options.__annotations__ if f"`{name}`" not in guide] == []
+    page = (REPOSITORY / "docs/reference/task-options.md").read_text()
+    assert [name for name in mw.CommandOptions.__annotations__ if f"`{name}`" not in page] == []

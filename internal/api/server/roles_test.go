@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
+	gocmp "github.com/google/go-cmp/cmp"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/task"

@@ -542,3 +542,20 @@ func writeCertificate(t *testing.T, cert tls.Certificate) string {
 	must(0, os.WriteFile(path, text, 0o600))
 	return path
 }
+
+func TestInteropCopyKeepsOptions(t *testing.T) {
+	t.Parallel()
+	c, b := newClusterWithWorkers(t), newBrowser(t)
+	id := c.as("alice", "submit", "-d", "--queue=nobody", "--nodes=2", "--timeout=1h", "--signal=group:USR1@90",
+		"--retries=1", "--backoff=2s..5m", "--on-failure=echo failed", "true")
+	p := b.in(t).signIn(c.urls[0], c.tokens["alice"])
+	p.visit("submit?copy="+id, "The copy has no")
+	p.use("Submit")
+	p.shows("Why this task is waiting")
+	copied := c.mw("status", "--json", p.eval(`location.hash.split('/').pop()`))
+	for _, want := range []string{`"nodes"`, `"USR1"`, `"1m30s"`, `"2s"`, `"echo failed"`} {
+		if !strings.Contains(copied, want) {
+			t.Errorf("the copy lacks %s: %s", want, copied)
+		}
+	}
+}

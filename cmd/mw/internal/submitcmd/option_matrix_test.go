@@ -37,6 +37,8 @@ func (p parsedTask) String() string {
 	for i := range p.After {
 		p.After[i].Source = "" // Only error messages use it.
 	}
+	// Only the CLI requires workers that restore file metadata.
+	p.Spec = p.Spec.WithoutFileMetadata()
 	data, _ := json.Marshal(p) // a parsed task always has an encoding
 	return string(data)
 }
