@@ -552,7 +552,7 @@ func TestInteropCopyKeepsOptions(t *testing.T) {
 	p.visit("submit?copy="+id, "The copy has no")
 	p.use("Submit")
 	p.shows("Why this task is waiting")
-	copied := c.mw("status", "--json", p.eval(`location.hash.split('/').pop()`))
+	copied := c.mw("status", "-o", "json", p.eval(`location.hash.split('/').pop()`))
 	for _, want := range []string{`"nodes"`, `"USR1"`, `"1m30s"`, `"2s"`, `"echo failed"`} {
 		if !strings.Contains(copied, want) {
 			t.Errorf("the copy lacks %s: %s", want, copied)

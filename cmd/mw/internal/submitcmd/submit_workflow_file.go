@@ -227,8 +227,10 @@ func parseTask(c *cli.Context, t taskfile.Task, cache flagCache) (fileTask, erro
 	ft.typed = ft.spec
 	if slices.ContainsFunc(t.After, func(l taskfile.Link) bool { return l.Field == "each-from" }) {
 		err = readEachFrom(ft.flags, &ft.spec)
-		if strings.HasPrefix(ft.typed.Shell, ft.spec.Shell) { // Trailing white space is part of stored key digests.
-			ft.spec.Shell = ft.typed.Shell
+		// A command with placeholders stays as typed, because stored key digests depend on its spelling.
+		appended := len(ft.spec.Argv) > len(ft.typed.Argv) || strings.Count(ft.spec.Shell, "{}") > strings.Count(ft.typed.Shell, "{}")
+		if !appended {
+			ft.spec = ft.typed
 		}
 	} else {
 		ft.elements, err = readArray(ft.flags, &ft.spec)
