@@ -553,7 +553,7 @@ func TestInteropCopyKeepsOptions(t *testing.T) {
 	p.use("Submit")
 	p.shows("Why this task is waiting")
 	copied := c.mw("status", "-o", "json", p.eval(`location.hash.split('/').pop()`))
-	for _, want := range []string{`"nodes"`, `"USR1"`, `"1m30s"`, `"2s"`, `"echo failed"`} {
+	for _, want := range []string{`"nodes":2`, `"USR1","before":90,"to":"group"`, `"first":2,"most":300`, `"echo failed"`} {
 		if !strings.Contains(copied, want) {
 			t.Errorf("the copy lacks %s: %s", want, copied)
 		}

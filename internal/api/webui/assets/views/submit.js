@@ -42,8 +42,8 @@ function fieldsOf(spec = {}) {
 // optionTexts converts the fields whose stored form differs from the option's syntax.
 const optionTexts = {
   'max-mem': sizeText,
-  signal: ({to, name, before = '0s'}) => `${to ? to + ':' : ''}${name}@${before}`,
-  backoff: ({first = '1s', most = '10m'}) => `${first}..${most}`,
+  signal: ({to, name, before = 0}) => `${to ? to + ':' : ''}${name}@${before}`,
+  backoff: ({first = 1, most = Math.max(first, 600)}) => `${first}..${most}`,
   'on-failure': commandLine,
   'on-success': commandLine,
 };
