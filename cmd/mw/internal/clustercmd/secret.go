@@ -98,7 +98,7 @@ func setSecret(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	value := string(data)
+	value := strings.TrimPrefix(string(data), "\ufeff") // Windows editors add a byte order mark.
 	if line, ok := strings.CutSuffix(value, "\n"); ok && !strings.Contains(line, "\n") {
 		value = strings.TrimSuffix(line, "\r")
 	}
@@ -124,7 +124,7 @@ func readSecretValue(c *cli.Context, name string) ([]byte, error) {
 		defer f.Close()
 		in = f
 	}
-	read := func() ([]byte, error) { return io.ReadAll(io.LimitReader(in, secret.MaxValue+int64(len("\r\n"))+1)) }
+	read := func() ([]byte, error) { return io.ReadAll(io.LimitReader(in, secret.MaxValue+int64(len("\ufeff\r\n"))+1)) }
 	if fd := int(in.Fd()); term.IsTerminal(fd) {
 		state, err := term.MakeRaw(fd)
 		if err != nil {
