@@ -100,13 +100,13 @@ func runRemoteWorkers(ctx context.Context, d *scenario, c *submit.Client) error 
 	for disappears := true; ; disappears = false {
 		var instance string
 		err := d.request(ctx, func(ctx context.Context, sessions *coordinator.Client, c *submit.Client) error {
-			out, err := remote.NewService(sessions, c.Blobs(), nil, zerolog.Nop()).Register(ctx, who, api.WorkerRequest{Name: "r", Handlers: []string{"remote"}})
+			out, err := remote.NewService(sessions, c.Blobs(), nil, "", zerolog.Nop()).Register(ctx, who, api.WorkerRequest{Name: "r", Handlers: []string{"remote"}})
 			instance = out.Instance
 			return err
 		})
 		send := func(do func(context.Context, *remote.Worker) error) error {
 			return d.request(ctx, func(ctx context.Context, sessions *coordinator.Client, c *submit.Client) error {
-				w, err := remote.NewService(sessions, c.Blobs(), nil, zerolog.Nop()).Open(ctx, who, instance)
+				w, err := remote.NewService(sessions, c.Blobs(), nil, "", zerolog.Nop()).Open(ctx, who, instance)
 				if err != nil {
 					return err
 				}

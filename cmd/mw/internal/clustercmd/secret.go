@@ -124,7 +124,9 @@ func readSecretValue(c *cli.Context, name string) ([]byte, error) {
 		defer f.Close()
 		in = f
 	}
-	read := func() ([]byte, error) { return io.ReadAll(io.LimitReader(in, secret.MaxValue+int64(len("\ufeff\r\n"))+1)) }
+	read := func() ([]byte, error) {
+		return io.ReadAll(io.LimitReader(in, secret.MaxValue+int64(len("\ufeff\r\n"))+1))
+	}
 	if fd := int(in.Fd()); term.IsTerminal(fd) {
 		state, err := term.MakeRaw(fd)
 		if err != nil {
