@@ -15,8 +15,8 @@ import (
 // useBlobStore creates a store, runs a task whose input is in the store, and collects garbage.
 func useBlobStore(ctx context.Context, d *scenario, c *submit.Client) error {
 	blobs, budget := c.Blobs(), int64(1000) // so small that every upload is counted
-	store, garbage := blobs.Store(time.Minute), []byte("garbage")
-	garbageKey := blobstore.InputKey("shared", blob.Sum(garbage))
+	store, unknown := blobs.Store(time.Minute), []byte("a blob that the cluster has no record of")
+	unknownKey := blobstore.InputKey("shared", blob.Sum(unknown))
 	var input blob.Ref
 	for _, operation := range []func() error{
 		func() error {
@@ -27,7 +27,7 @@ func useBlobStore(ctx context.Context, d *scenario, c *submit.Client) error {
 			input, err = blobs.PutInput(ctx, []byte(`{"payload":1}`))
 			return err
 		},
-		func() error { return store.Put(ctx, garbageKey, blob.Bytes(garbage)) },
+		func() error { return store.Put(ctx, unknownKey, blob.Bytes(unknown)) },
 		func() error {
 			_, err := blobs.Collect(ctx)
 			return err
@@ -41,8 +41,8 @@ func useBlobStore(ctx context.Context, d *scenario, c *submit.Client) error {
 			}
 		}
 	}
-	if has, err := store.Has(ctx, garbageKey); has || err != nil {
-		return fmt.Errorf("after a garbage collection: has garbage = %v, %v", has, err)
+	if has, err := store.Has(ctx, unknownKey); !has || err != nil {
+		return fmt.Errorf("a collection deleted a blob within its grace period: %v", err)
 	}
 	spec := task.Spec{Key: "stored", Handler: "succeed", Inputs: &task.Inputs{Namespace: "shared", Arguments: string(input)}}
 	return submitAndExpect(ctx, c, spec, task.StatusDone)
