@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 	"sync"
@@ -74,13 +75,18 @@ type candidate struct {
 
 func (q *cluster) master(change ...func(*master.Config)) *candidate {
 	q.t.Helper()
-	cfg := master.Config{Coordinator: q.cfg}
+	cfg := master.Config{Coordinator: q.cfg, Log: zerolog.New(io.Discard).Level(zerolog.ErrorLevel)}
 	if testing.Verbose() {
 		cfg.Log = zerolog.New(zerolog.NewTestWriter(q.t)).Level(zerolog.DebugLevel)
 	}
 	for _, c := range change {
 		c(&cfg)
 	}
+	cfg.Log = cfg.Log.Hook(zerolog.HookFunc(func(_ *zerolog.Event, _ zerolog.Level, message string) {
+		if strings.HasPrefix(message, "unexpected state transition") {
+			q.t.Errorf("master: %s (-v shows the states)", message)
+		}
+	}))
 	m, err := master.New(cfg)
 	q.must(err)
 	ctx, cancel := context.WithCancel(context.Background())

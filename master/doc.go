@@ -155,7 +155,7 @@
 //	GET /tasks?name=NAME&below=N    the tasks that may have a name
 //	GET /queues                     the queues and their task counts
 //	GET /limits                     the usage of each limit
-//	GET /place?task=N               a task's position in its queue
+//	GET /place?task=N               a task's position in its queue, and why it waits
 //	GET /ends?since=MS              the tasks that have finished since a time
 //	GET /board                      the same as /api/board, for the web UI of standbys
 package master

@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/httpguard"
 	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/record/hookhealth"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/master/board"
@@ -188,14 +189,15 @@ func (c *candidate) listStartable(w http.ResponseWriter, r *http.Request) {
 	c.serveFromBoard(w, r, func(b *board.Board) any { return b.Startable(&worker) })
 }
 
-// findPlace serves GET /place?task=N and responds with [task.Place].
+// findPlace serves GET /place?task=N and responds with [placement.Report].
 func (c *candidate) findPlace(w http.ResponseWriter, r *http.Request) {
 	n, err := strconv.ParseUint(r.FormValue("task"), 10, 32)
 	if err != nil {
 		http.Error(w, "task must be a task number", http.StatusBadRequest)
 		return
 	}
-	c.serveFromBoard(w, r, func(b *board.Board) any { return b.Place(board.Unit{Task: task.Seq(n)}) })
+	u := board.Unit{Task: task.Seq(n)}
+	c.serveFromBoard(w, r, func(b *board.Board) any { return placement.Report{Place: b.Place(u), Causes: b.Causes(u)} })
 }
 
 // findEnds serves GET /ends?since=MS and responds with [task.Ends].

@@ -344,6 +344,8 @@ func (l *leader) logEvents() {
 		case board.TaskParked:
 			l.log.Warn().Str("task", string(n.Task)).Str("err", truncate(n.Why)).
 				Msg("cannot read or update the task; retrying every 15 s")
+		case board.UnlistedTransition:
+			l.log.Error().Str("transition", n.Why).Msg("unexpected state transition in the scheduler; continuing, please report this bug")
 		case board.TasksMoved:
 			e.Int("reassigned", n.Tally.Reassigned).Int("queued", n.Tally.Queued).Int("dead", n.Tally.Dead).Msg("tasks reassigned")
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/record/keylimit"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/task"
@@ -41,7 +42,7 @@ type Outlook struct {
 	Reserved    string
 	ReservedFor task.ID
 
-	place      task.Place        // the master's response, or zero
+	place      placement.Report  // the master's response, or zero
 	declined   map[string]string // the workers that have declined the task, with their reasons
 	incomplete task.ID           // the task or its workflow, if a client has not submitted all steps yet
 }
@@ -94,8 +95,8 @@ func (o *Outlook) isOnWorker() bool {
 	})
 }
 
-// readPosition asks the master for a waiting task's queue position and any reservation that blocks
-// the task. It leaves o unchanged if the master does not respond.
+// readPosition asks the master for a waiting task's queue position and the scheduler's reasons for not
+// assigning it. It leaves o unchanged if the master does not respond.
 func (m *masterClient) readPosition(ctx context.Context, s *coordinator.Session, o *Outlook) {
 	n, ok := o.Task.ID.Seq()
 	if !ok || !o.Leads {
@@ -103,7 +104,7 @@ func (m *masterClient) readPosition(ctx context.Context, s *coordinator.Session,
 	}
 	ctx, cancel := context.WithTimeout(ctx, shortQueryTimeout)
 	defer cancel()
-	var place task.Place
+	var place placement.Report
 	if err := m.query(ctx, s, fmt.Sprintf("/place?task=%d", n), &place); err == nil {
 		o.Before, o.Next, o.Reserved, o.ReservedFor = place.Before, place.Next, place.Reserved, place.ReservedFor
 		o.place = place
@@ -222,7 +223,7 @@ func (c *Client) WaitsFor(ctx context.Context, ids ...task.ID) (Reason, error) {
 			if err := readLast(ctx, s, one); err != nil {
 				return err
 			}
-			if o.Task, o.Reserved, o.place = one[0], "", (task.Place{}); !o.waits() {
+			if o.Task, o.Reserved, o.place = one[0], "", (placement.Report{}); !o.waits() {
 				continue
 			}
 			if o.Workers == nil {

@@ -77,22 +77,7 @@ func (o *Outlook) Reasons(now time.Time) (reasons []Reason) {
 	if o.Task.Spec.Workflow != nil { // a workflow needs no worker
 		return reasons
 	}
-	unfit, full := o.workerReasons(now)
-	reasons = append(reasons, unfit...)
-	if queue := o.Task.Spec.QueueName(); o.Queue.Paused {
-		reasons = append(reasons, Reason{Obstacle: QueuePaused, Text: "queue " + queue + " is paused", Queue: queue})
-	}
-	add(o.isQueueFull(), QueueFull, o.queueFullText())
-	reasons = append(reasons, o.ownerLimitReasons()...)
-	if len(full) > 0 {
-		full = append(full, o.fairShareReasons()...)
-	}
-	reasons = append(reasons, o.missingKeyLimitReasons()...)
-	for _, l := range o.Limits {
-		text := limitText(l, o.Task.ID, o.Task.Spec.Needs[l.Name], now)
-		add(text != "", Limited, text)
-	}
-	return append(reasons, full...) // lack of capacity comes last, because the other reasons remain even when capacity frees up
+	return append(reasons, o.placementReasons(now)...)
 }
 
 // workerReasons explains why no worker can take the task. The "unfit" result is set if no worker
@@ -310,10 +295,13 @@ func (t Task) backoffText(now time.Time) string {
 
 func (o *Outlook) isQueueFull() bool { return placement.QueueIsFull(o.Queue.Most, o.Running) }
 
-func (o *Outlook) queueFullText() string {
+func (o *Outlook) queueFullReasons() []Reason {
+	if !o.isQueueFull() {
+		return nil
+	}
 	queue := o.Task.Spec.QueueName()
 	by := o.matchingTasks(o.Workers, func(t Task) bool { return t.ID != "" && t.Spec.QueueName() == queue })
-	return inUseText("queue "+queue, "", int64(o.Running), int64(o.Queue.Most), by)
+	return []Reason{{Obstacle: QueueFull, Text: inUseText("queue "+queue, "", int64(o.Running), int64(o.Queue.Most), by)}}
 }
 
 // activityText describes the state of a dependency for a pending reason, for example "is running on

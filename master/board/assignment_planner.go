@@ -15,7 +15,8 @@ func (b *Board) Moves(cost int) []Move {
 	b.workers.refresh(b.quarantine.emptying)
 	b.reconsiderBlocked()
 	b.workers.clearReserved()
-	p := planner{b: b, budget: cost, moves: b.moveBuffer}
+	p := &b.planner
+	*p = planner{b: b, budget: cost, moves: p.moves[:0]}
 	b.owners.slots, b.ready.freeSlots, b.ready.depthFirst = b.workers.totals.slots, b.workers.totals.free, b.workers.anyLending()
 	if len(b.limits.byName) > 0 {
 		b.limits.recount(b.workers.hasUnknownUsage())
@@ -41,7 +42,6 @@ func (b *Board) Moves(cost int) []Move {
 	b.arrays.endRound()
 	moves := append([]Move(nil), p.moves...)
 	clear(p.moves)
-	b.moveBuffer = p.moves[:0]
 	return moves
 }
 
@@ -50,6 +50,12 @@ type planner struct {
 	b      *Board
 	budget int // the remaining cost
 	moves  []Move
+
+	// The state of the placement stages.
+	proposal     proposal
+	batch        taskBatch
+	oldestUnread Unit // valid if anyUnread is true
+	anyUnread    bool
 }
 
 // add plans a move. Until the move's result arrives, the unit is in the [moving] state and counts
@@ -63,83 +69,6 @@ func (p *planner) add(m Move) {
 	}
 	if m.To != "" {
 		p.b.workers.beginAssignment(m.To, m.Unit)
-	}
-}
-
-// assignWaiting assigns waiting units. Queues and owners get their fair share of the slots, and within
-// a class the oldest unit always goes first. A class that fits on no worker does not block other classes.
-// A unit whose read is pending blocks younger units until the read completes.
-func (p *planner) assignWaiting() {
-	b := p.b
-	if p.budget <= 0 || !p.anyAvailable() {
-		return
-	}
-	b.ready.unblock()
-	oldestUnread, anyUnread := b.reads.oldestUnread()
-	ss := b.queues.startRound(b.ready.candidates(b.ready.activeClasses(), regularQueue))
-	var batch taskBatch
-	for p.budget > 0 && p.anyAvailable() {
-		s := ss.next()
-		if s == nil {
-			return
-		}
-		c, u := s.candidates[0], s.candidates[0].units.first()
-		if !b.ready.keyAdmits(u, c.class) { // another class has exhausted the key in this round
-			s.candidates = b.ready.reorder(s.candidates)
-			continue
-		}
-		if c.priority <= 0 && anyUnread && oldestUnread.compare(u) < 0 && !s.overtakesUnread(c, b.ready.unread()) {
-			return
-		}
-		if c.isArray && !p.prepareArray(u, b.units.get(u)) {
-			s.candidates = s.candidates[1:] // skip the array while its element states are being read
-			continue
-		}
-		avoid := b.recovery.workersToAvoid(u, "")
-		if c.isMultiNode() {
-			if p.assignNodes(c.class, u, avoid) {
-				s.candidates, s.usage = b.ready.advance(s.candidates), s.queue.usage(b.clock.elapsed())
-			} else {
-				s.candidates = s.candidates[1:]
-			}
-			continue
-		}
-		to, isBatched := batch.to, false
-		if c.isArray && b.arrays.get(u).perWorker > 0 {
-			to = p.chooseWorker(c.class, false, func(worker string) bool { return b.isAtWorkerLimit(u, worker) })
-			if to != nil && b.isAtWorkerLimit(u, to.worker) {
-				s.candidates = s.candidates[1:]
-				continue
-			}
-		} else if isBatched = avoid == nil && batch.admit(c.class, !s.needsFreeSlot, b.clock.now); !isBatched {
-			to = p.chooseWorker(c.class, avoid != nil, avoid)
-		}
-		if to != nil && s.needsFreeSlot && to.free == 0 {
-			b.workers.withholdPrefetch(c.class, false)
-			s.candidates = s.candidates[1:]
-			continue
-		}
-		if to == nil || c.isArray && to.free == 0 {
-			if to == nil && c.mayStart() {
-				b.ready.block(c.class, !b.workers.hasCapable(c.class))
-				p.stopPrefetchFor(c.class)
-			}
-			s.candidates = s.candidates[1:]
-			continue
-		}
-		r := b.units.get(u)
-		if !b.units.isFresh(r) {
-			if !r.beingRead() { // The unit's last read has become too old since the read-ahead cursor passed it. Read it again.
-				c.units.cursor = 0
-				b.reads.addUrgent(Question{Unit: u, Read: b.reads.strategy(r), soon: true})
-			}
-			return
-		}
-		if !isBatched {
-			batch = beginBatch(to, c.class, !s.needsFreeSlot, b.clock.now)
-		}
-		p.assign(u, r, to)
-		s.candidates, s.usage = b.ready.advance(s.candidates), s.queue.usage(b.clock.elapsed())
 	}
 }
 

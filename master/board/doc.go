@@ -62,11 +62,26 @@
 //
 // # Unit states
 //
-//	waiting ── Assign ──► assigned ── assignment is gone ──► unresolved ── has a status ──► ended
-//	   ▲                     │                                   │                            │
-//	   └────── Requeue ──────┘          no status: handed back   │                         Retire
-//	   └─────────────────────────────────────────────────────────┘                            ▼
-//	                                                                                       deleted
+// A plain task is waiting, then assigned. When its assignment is gone, it is unresolved until a read shows
+// whether it has ended. It is deleted when it moves to the history. unit_states.go defines the states and
+// their transitions:
+//
+//	from          to
+//	waiting       moving assigned unresolved directive delayed held awaitingDeps dispatched parked ended deleted
+//	moving        waiting assigned unresolved directive held awaitingDeps parked ended deleted
+//	assigned      moving unresolved parked ended deleted
+//	unresolved    waiting assigned directive delayed held awaitingDeps parked ended deleted
+//	directive     moving assigned awaitingDeps parked ended deleted
+//	delayed       waiting moving assigned unresolved held awaitingDeps parked ended deleted
+//	held          waiting moving assigned directive delayed awaitingDeps parked ended deleted
+//	awaitingDeps  waiting moving assigned unresolved held parked ended deleted
+//	dispatched    waiting moving parked ended deleted
+//	parked        assigned unresolved ended deleted
+//	ended         moving deleted
+//	deleted       ended
+//
+// Any other transition fails the tests; a running master logs it and continues. The table does not cover
+// the start and end of a term, which derive the states from the listings.
 //
 // A unit is moving while a move for it is in flight. A cancelled unit stays assigned until its
 // worker has stopped it. A unit with a future start time or a retry backoff is delayed. Held units
@@ -86,6 +101,21 @@
 // not been read yet blocks younger units, except those with a positive priority. After a cold
 // start, unread units block for only about 300 ms. The units that have been read are then assigned
 // while reading continues.
+//
+// # Placement stages
+//
+// The next unit in scheduling order passes the stages in placement_stages.go:
+//
+//	checkKeyLimit    the unit's key has capacity
+//	awaitOlderUnits  no older unit is unread
+//	awaitElements    an array's element states are loaded
+//	placeMultiNode   a multi-node unit gets all of its workers, or none
+//	selectWorker     the class's limits allow a start, and a worker has room
+//	checkFreeSlot    the worker has a free slot, or the unit may be prefetched
+//	awaitFreshRead   the unit was read recently
+//
+// A rejection is recorded per class, in memory. [Board.Causes] reports it to clients, together with the
+// limits that the class has reached. Suspects and the units of dead workers are placed earlier in the round.
 //
 // # Finding a worker
 //

@@ -29,11 +29,12 @@ type queue struct {
 	unknown *queue // see queueTable.unknown
 }
 
-// isOpen reports whether another unit of the queue may start. If an assigned unit's spec has not
-// been read, its queue is unknown, so it counts against the concurrency limit of every queue.
-func (q *queue) isOpen() bool {
-	return !q.Paused && !placement.QueueIsFull(q.Most, q.assigned+q.unknown.assigned)
-}
+// isOpen reports whether another unit of the queue may start.
+func (q *queue) isOpen() bool { return !q.Paused && !q.isFull() }
+
+// isFull reports whether the queue has reached its concurrency limit. If an assigned unit's spec has not
+// been read, its queue is unknown, so it counts against the limit of every queue.
+func (q *queue) isFull() bool { return placement.QueueIsFull(q.Most, q.assigned+q.unknown.assigned) }
 
 const (
 	// usageDecay is the time constant of the moving average of a queue's usage. Averaging makes

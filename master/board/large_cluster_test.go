@@ -163,6 +163,12 @@ func TestIndexesSurviveFaults(t *testing.T) {
 	}
 }
 
+// To check that a change keeps the scheduler's decisions, compare this output before and after it. Only the order
+// of the "drop" moves within a round varies between runs.
+//
+//	go test ./master/board -run TestIndexesSurviveFaults -v -sim.seeds 100 -sim.trace
+var simTrace = flag.Bool("sim.trace", false, "print the moves in simulated clusters")
+
 var simSeeds = flag.Int("sim.seeds", 12, "TestIndexesSurviveFaults: number of random clusters")
 
 func (s *clusterSim) injectFault() {

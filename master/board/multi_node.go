@@ -163,10 +163,7 @@ func (p *planner) assignNodes(of *class, u Unit, avoid func(string) bool) bool {
 		}
 		return false
 	case !b.units.isFresh(r):
-		if !r.beingRead() {
-			of.waiting.cursor = 0
-			b.reads.addUrgent(Question{Unit: u, Read: b.reads.strategy(r), soon: true})
-		}
+		p.refreshRead(u, r, of)
 		for _, c := range chosen { // Younger units must not take the capacity during the read.
 			c.take(of)
 			c.reduced()

@@ -46,7 +46,7 @@ type Board struct {
 
 	replacements []replacement // pending work for debounced tasks
 
-	moveBuffer []Move // reused between rounds, because moves are large
+	planner planner // reused between rounds to avoid allocations
 }
 
 // Limits is the part of a master's configuration that the scheduler uses.
@@ -73,7 +73,7 @@ func New(l Limits, now time.Time) *Board {
 	b.owners = newOwnerTable(c, b.queues.unknown)
 	b.limits = limitTable{clock: c, byName: make(map[string]*limit)}
 	b.classes = newClassTable(&b.queues, &b.owners, &b.limits, l.Knows)
-	b.units = unitTable{clock: c, classes: &b.classes}
+	b.units = unitTable{clock: c, events: &b.events, classes: &b.classes}
 	b.ready = readySet{units: units, classes: &b.classes, workers: workers}
 	b.keys = keyTable{clock: c, units: units, limits: &b.limits, ready: &b.ready, byName: make(map[string]*limitKey), charges: make(map[Unit]keyCharge)}
 	b.workers = newWorkerTable(c, &b.events, units, &b.classes)
@@ -136,6 +136,7 @@ func (b *Board) reset() {
 	b.bulk, b.waiting = nil, waitingLimits{cluster: b.waiting.cluster}
 	b.timers.retries, b.timers.expired, b.recovery.lost, b.unrunnable.pending, b.workers.obsolete = nil, nil, nil, nil, nil
 	b.quarantine, b.reservation, b.specs, b.events.parksLogged = quarantine{}, reservation{}, specCache{}, 0
+	clear(b.events.unlisted[:])
 	for _, w := range b.workers.sorted() {
 		w.reset()
 		b.workers.resetShares(w)
@@ -269,7 +270,7 @@ type News struct {
 	Kind   NewsKind
 	Worker string
 	Task   task.ID // set for TaskNotDeleted and TaskParked
-	Why    string  // the cause of TaskParked
+	Why    string  // the cause of TaskParked, or the states of UnlistedTransition
 	Count  int     // for WorkerLeft, the number of tasks that the worker had
 	Died   bool    // for WorkerLeft, whether the exit was abnormal; it is false if the worker was idle when its session expired
 	Tally  Tally   // set for TasksMoved
@@ -286,6 +287,8 @@ const (
 	WorkerRefuses           // ZooKeeper rejects assignments to the worker
 	TaskNotDeleted          // the task cannot be moved to the history
 	TaskParked              // a read or write for the task failed and will be retried
+
+	UnlistedTransition // a unit changed its state in a way that the transition table does not list
 )
 
 // TakeNews returns the events since the last call.
@@ -298,7 +301,8 @@ func (b *Board) TakeNews() []News {
 // An eventLog buffers events until the master takes them.
 type eventLog struct {
 	pending     []News
-	parksLogged int // TaskParked events in this term
+	parksLogged int                  // TaskParked events in this term
+	unlisted    [stateCount]stateSet // UnlistedTransition events in this term
 }
 
 func (l *eventLog) add(n News) { l.pending = append(l.pending, n) }

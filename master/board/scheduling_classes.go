@@ -70,6 +70,7 @@ type class struct {
 	assigned    int         // assignments, including those being created
 	blocked     bool        // no worker has capacity for the class; see readySet.block
 	infeasible  bool        // the class is blocked, and no current worker is even eligible for it
+	rejection   rejection
 	census      census
 	pools       classPools
 	durations   durationSample
@@ -78,7 +79,7 @@ type class struct {
 
 // mayStart reports whether another unit of the class may start, assuming that some worker has
 // capacity. Unlike the capacity check, its result is never cached. Any condition that can change
-// while the workers stay the same must therefore be checked here.
+// while the workers stay the same must therefore be checked here, and have a cause in [Board.Causes].
 func (c *class) mayStart() bool {
 	return c.queue != nil && len(c.unsupported) == 0 && c.queue.isOpen() && c.usage.isOpen() && c.fitsLimits() && !c.keyed.isUnknown()
 }

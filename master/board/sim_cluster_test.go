@@ -216,6 +216,14 @@ func (s *clusterSim) round() (busy bool) {
 	moves, questions := s.b.Moves(budget), s.b.Questions()
 	if s.checked {
 		s.fail(checkNothingLeft(s.b, moves, budget))
+		if len(moves)+len(questions) == 0 && !s.b.clock.alarm.Equal(s.now) {
+			s.fail(checkCauses(s.b))
+		}
+	}
+	if *simTrace {
+		for _, m := range moves {
+			fmt.Println(s.rounds, m.Kind, m.Unit.Name(), m.From, m.To, m.Workers)
+		}
 	}
 	for _, q := range questions {
 		s.b.Answered(q, s.answer(q))

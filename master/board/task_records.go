@@ -58,25 +58,6 @@ func (u Unit) compare(v Unit) int {
 	return cmp.Or(u.Task.Compare(v.Task), cmp.Compare(u.From, v.From), cmp.Compare(u.To, v.To))
 }
 
-// state is a unit's scheduling state. The package documentation has the state diagram.
-type state uint8
-
-const (
-	waiting      state = iota // in its class's ready queue
-	moving                    // a move for the unit is in flight
-	assigned                  // assigned to a worker
-	unresolved                // the assignment is gone; a read will show whether the unit finished
-	directive                 // a control request that the master has yet to execute
-	delayed                   // waiting for its start time or retry backoff
-	held                      // waiting to be released
-	awaitingDeps              // waiting for its dependencies to finish
-	dispatched                // an array whose runnable elements are all assigned
-	parked                    // a read or move failed; the unit is retried later
-	ended                     // has a final status, and has not moved to the history yet
-	deleted                   // the znode is gone; the record stays until a listing of /tasks omits it
-	stateCount
-)
-
 // A record is the scheduler's state for one unit. There may be a million records, so a record takes
 // 32 bytes, contains no pointers and does not include the spec.
 type record struct {
@@ -138,6 +119,7 @@ func (s status) String() string { return cmp.Or(string(statuses[s]), "final") }
 type unitTable struct {
 	clock   *clock
 	classes *classTable
+	events  *eventLog
 
 	recordStore
 	count [stateCount]int
@@ -145,13 +127,6 @@ type unitTable struct {
 	listing uint32 // sequence number of the latest listing of /tasks
 	zxid    int64  // zxid of that listing
 	foreign int    // children of /tasks that are not task IDs
-}
-
-// setState changes a unit's state and invalidates any read of the unit that is in flight.
-func (t *unitTable) setState(r *record, s state) {
-	t.addToCounts(r, -1)
-	r.state, r.question = s, 0
-	t.addToCounts(r, 1)
 }
 
 // markRead records that the unit has just been read, and moves it to the given class.

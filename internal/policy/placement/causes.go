@@ -1,0 +1,27 @@
+package placement
+
+import "github.com/mwqueue/mw/task"
+
+// A Cause is the scheduler's reason for not assigning a task. Masters send these values to clients.
+type Cause string
+
+// The causes. docs/reference/znodes.md describes them.
+const (
+	Parked       Cause = "parked"
+	Unsupported  Cause = "unsupported"
+	QueuePaused  Cause = "queue-paused"
+	QueueLimit   Cause = "queue-limit"
+	OwnerLimit   Cause = "owner-limit"
+	ClusterLimit Cause = "cluster-limit"
+	NoWorker     Cause = "no-worker"
+	NoCapacity   Cause = "no-capacity"
+	Isolation    Cause = "isolation"
+)
+
+// A Report is the master's response to GET /place.
+type Report struct {
+	task.Place
+
+	// Causes is empty if the scheduler has not rejected the task, or if the master is older than 1.2.
+	Causes []Cause `json:"causes,omitempty"`
+}

@@ -1,0 +1,34 @@
+package submit
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/mwqueue/mw/internal/policy/placement"
+	"github.com/mwqueue/mw/task"
+)
+
+// The client's own reads show a paused queue and a busy worker.
+func TestSchedulerDecidesReasons(t *testing.T) {
+	const paused, busy = "queue default is paused", "waits for a slot: 1 of 1 in use by 1"
+	for cause, want := range map[placement.Cause]string{
+		"":                    busy,
+		"from-a-newer-master": busy,
+		placement.NoCapacity:  busy,
+		placement.OwnerLimit:  "waits for its owner's limit on running tasks",
+	} {
+		w := Worker{Instance: "w", Alive: true, Registration: task.Registration{Slots: 1}, Assigned: []task.ID{"task-0000000001"}}
+		o := Outlook{Task: Task{State: StateWaiting}, Leads: true, Workers: []Worker{w}, Queue: task.Queue{Paused: true}}
+		if cause != "" {
+			o.place.Causes = []placement.Cause{cause}
+		}
+		var got []string
+		for _, r := range o.Reasons(time.Now()) {
+			got = append(got, r.Text)
+		}
+		if !slices.Equal(got, []string{paused, want}) {
+			t.Errorf("cause %q: reasons = %q, want %q and %q", cause, got, paused, want)
+		}
+	}
+}
