@@ -256,6 +256,9 @@ func testTaskActions(c *cluster, p *tab, word string) {
 	p.fill("Command line", argument, "Handler", "refund")
 	p.use("Submit")
 	p.shows("refund(" + argument + ")")
+	p.press("c") // Only a finished task can be copied.
+	p.confirm("Cancelled task")
+	state("cancelled")
 	p.use("Edit a copy")
 	p.fill("Handler", "repay")
 	p.use("Submit")
