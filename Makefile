@@ -78,7 +78,7 @@ race: ## run the short, concurrent tests under the race detector
 
 # CI runs the race detector only on these packages, which have most of the concurrent code.
 race-packages:
-	@echo ./zkserver ./coordinator ./submit ./master ./worker ./internal/api/server ./internal/ops ./internal/data/blobstore
+	@echo ./zkserver ./coordinator ./submit ./master ./worker ./internal/api/server ./internal/ops ./internal/data/blobstore ./internal/data/spool
 
 # Fills the build cache for `make race`, without linking or running the tests.
 race-compile:
