@@ -32,10 +32,10 @@ func TestInteropSignalToSubmitCancelsTask(t *testing.T) {
 
 func interruptSubmits(t *testing.T, cfg mwtest.Config) {
 	c := startCluster(t, cfg)
-	must(c.StartMaster("m1"))(t)
-	must(c.StartWorker("w1", 4))(t)
+	master, worker := must(c.StartMaster("m1"))(t), must(c.StartWorker("w1", 4))(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
+	await(t, ctx, "the cluster to start", func() bool { return logged(master, "elected") && logged(worker, "worker joined") })
 	if *deathReleased {
 		old := startCluster(t, mwtest.Config{Binary: must(compat.Program(compat.Released))(t), Servers: c.Servers()})
 		must(old.StartMaster("m2"))(t)
