@@ -84,7 +84,7 @@ func (s *schemas) operation(op Operation) object {
 	}
 	o := object{"operationId": op.Name, "summary": op.Summary, "description": op.permissions(), "parameters": parameters, "responses": s.responses(op)}
 	if op.Audience != "" {
-		o["x-mw-audience"], o["tags"] = op.Audience, []Audience{op.Audience}
+		o["x-mw-audience"] = op.Audience // A tag would move the operation to another class in generated clients.
 		o["description"] = fmt.Sprintf("Intended only for mw's %s. %s", strings.ToUpper(string(op.Audience)), op.permissions())
 	}
 	if op.AcceptsTicket() {

@@ -218,7 +218,7 @@ func checkRerun(t *testing.T, f option.Field, spec task.Spec) {
 }
 
 func TestLeadingZerosAreDecimal(t *testing.T) {
-	for text, want := range map[string]int64{"010": 10, "08": 8, "0x10": 16} {
+	for text, want := range map[string]int64{"010": 10, "08": 8, "0x10": 16, "1_0": 10} {
 		t.Setenv("MW_SUBMIT_RETRIES", text)
 		flags, err1 := fromFlags(t, settings{"cpus": text, "gpus": text})
 		quoted := settings{"cpus": strconv.Quote(text), "gpus": text}
@@ -242,12 +242,15 @@ func TestFileKeepsSignalWithoutTimeLimit(t *testing.T) {
 }
 
 func TestStepReceivesItemsOfAnotherStep(t *testing.T) {
-	for run, want := range map[string]string{"echo load": "echo load {}", "echo {name}\n": "echo {name}\n", "echo {}\n": "echo {}\n"} {
+	for run, appended := range map[string]string{
+		"echo load": " {}", "./load ${HOME}": " {}",
+		"echo {name}\n": "", "echo {}\n": "", "name={name}; echo ${name}": "", "./load $MW_INDEX": "", "for i in 1; do ./load; done": "",
+	} {
 		w, err := workflowOf(t, fmt.Sprintf("{list: ls, load: {each-from: list, run: %q}}", run))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := w.tasks[1].spec.Shell; got != want {
+		if got, want := w.tasks[1].spec.Shell, run+appended; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

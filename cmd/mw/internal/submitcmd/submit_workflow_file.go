@@ -226,12 +226,7 @@ func parseTask(c *cli.Context, t taskfile.Task, cache flagCache) (fileTask, erro
 	}
 	ft.typed = ft.spec
 	if slices.ContainsFunc(t.After, func(l taskfile.Link) bool { return l.Field == "each-from" }) {
-		err = readEachFrom(ft.flags, &ft.spec)
-		// A command with placeholders stays as typed, because stored key digests depend on its spelling.
-		appended := len(ft.spec.Argv) > len(ft.typed.Argv) || strings.Count(ft.spec.Shell, "{}") > strings.Count(ft.typed.Shell, "{}")
-		if !appended {
-			ft.spec = ft.typed
-		}
+		err = readFanOutStep(ft.flags, t.Name, &ft.spec)
 	} else {
 		ft.elements, err = readArray(ft.flags, &ft.spec)
 	}
