@@ -69,7 +69,7 @@ func Look(ctx context.Context, cfg Config) Facts {
 			wg.Go(func() { s.probe(ctx, cfg.Encrypted) })
 		}
 	}
-	if slices.ContainsFunc(f.Servers, func(s Server) bool { return s.Err == nil }) {
+	if slices.ContainsFunc(cfg.Servers, func(s Server) bool { return s.Err == nil }) { // The probes own f.Servers.
 		wg.Go(func() { f.Queue, f.QueueErr = collectQueue(ctx, cfg.Coordinator) })
 	}
 	wg.Wait()
