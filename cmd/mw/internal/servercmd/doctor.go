@@ -85,7 +85,7 @@ func runDoctor(c *cli.Context) error {
 }
 
 // diagnose runs the checks, and returns the address that it used. It prefers a direct connection, which
-// allows more checks. A user who has only a token gets the checks that a master runs.
+// allows more checks. With only a token, the checks run on a master.
 func diagnose(c *cli.Context) (report doctor.Report, at string, err error) {
 	if cmdline.GlobalContext(c, "url") == nil {
 		ctx, cancel := context.WithTimeout(c.Context, doctorTimeout)
