@@ -34,7 +34,7 @@ NO_GOROUTINES := boottime compat/api httpguard jobscript master/arrays master/bo
 	taskfile values worker/gpu zkserver/apache zkserver/backup zkserver/certs zkserver/command zkserver/ensemble/commands \
 	zkserver/ensemble/membership zkserver/ensemble/raftlog zkserver/serverlist zkserver/session zkserver/snapshot \
 	zkserver/storm/history zkserver/txn zkserver/wal zkserver/watch zkserver/wire zkserver/zoocfg \
-	internal/sys/allocation internal/record/ticket internal/record/bulk internal/syntax/constraint internal/sys/cpusteal internal/syntax/crontab internal/sys/ctxtime \
+	internal/sys/allocation internal/record/ticket internal/record/bulk internal/syntax/constraint internal/sys/cpusteal internal/sys/ctxtime \
 	internal/record/hookhealth internal/syntax/hostlist internal/data/inputs internal/record/keylimit internal/sys/localzone internal/syntax/mask internal/record/owners internal/policy/parallel \
 	internal/policy/retries internal/record/signals internal/record/taskcounter internal/testing/testenv internal/record/webhook internal/record/workerhealth internal/policy/workflow
 

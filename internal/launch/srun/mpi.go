@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/launch/pmi"
 	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 )
@@ -44,9 +43,9 @@ func (c CommandLine) wantsPMI(variable string) (bool, error) {
 
 // An mpiMonitor serves PMI to the ranks of a step, and detects when they must be stopped.
 type mpiMonitor struct {
-	server   *pmi.Server
-	linksMPI bool         // a rank's executable links an MPI library
-	failure  *pmi.Failure // the first failure
+	server   *pmiServer
+	linksMPI bool        // a rank's executable links an MPI library
+	failure  *pmiFailure // the first failure
 }
 
 // newMPIMonitor returns the monitor for the step's targets, and enables PMI in them. It returns an error
@@ -72,7 +71,7 @@ func newMPIMonitor(name string, targets []step.Target, size int, dir string) (*m
 			m.linksMPI = m.linksMPI || mpiLibrary().MatchString(library)
 		}
 	}
-	m.server = pmi.NewServer(name, nodeOf)
+	m.server = newPMIServer(name, nodeOf)
 	return m, nil
 }
 
@@ -108,10 +107,10 @@ var openMPIComplaints = [][]byte{
 
 // observe handles an event, and reports whether the event is the step's first failure.
 func (m *mpiMonitor) observe(run *step.Run, e step.Event) (failed bool) {
-	var failure *pmi.Failure
+	var failure *pmiFailure
 	switch {
 	case e.IsPMI:
-		var replies []pmi.Reply
+		var replies []pmiReply
 		replies, failure = m.server.Handle(e.Rank, string(e.Data))
 		for _, reply := range replies {
 			run.ReplyPMI(reply.Rank, reply.Line)
@@ -119,7 +118,7 @@ func (m *mpiMonitor) observe(run *step.Run, e step.Event) (failed bool) {
 	case e.Exit != nil:
 		failure = m.server.Exited(e.Rank, e.Exit.Code)
 	case e.IsStderr && slices.ContainsFunc(openMPIComplaints, func(text []byte) bool { return bytes.Contains(e.Data, text) }):
-		failure = &pmi.Failure{Reason: errOpenMPI.Error(), Code: 1}
+		failure = &pmiFailure{Reason: errOpenMPI.Error(), Code: 1}
 	}
 	failed = failure != nil && m.failure == nil
 	m.failure = cmp.Or(m.failure, failure)

@@ -12,7 +12,6 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
-	"github.com/mwqueue/mw/internal/data/restore"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/mwqueue/mw/zkserver/apache"
 	"github.com/urfave/cli/v2"
@@ -69,7 +68,7 @@ Examples:
 			}
 			var report string
 			if c.Bool("no-log") {
-				if t, report, err = editQueues(t, t.LastZxid(), restore.DefaultSkip(0), false); err != nil {
+				if t, report, err = editQueues(t, t.LastZxid(), defaultSkip(0), false); err != nil {
 					return err
 				}
 			}

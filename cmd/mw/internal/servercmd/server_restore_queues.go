@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/internal/data/restore"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/mwqueue/mw/zkserver/tree"
 	"github.com/urfave/cli/v2"
@@ -21,8 +20,8 @@ func skipIDsFlag(exception string) cli.Flag {
 }
 
 func checkSkipIDs(c *cli.Context) error {
-	if n := c.Int("skip-ids"); n < 0 || n > restore.MaxSkip {
-		return cmdline.Usagef(c, "--skip-ids must be between 0 and %d", restore.MaxSkip)
+	if n := c.Int("skip-ids"); n < 0 || n > maxSkip {
+		return cmdline.Usagef(c, "--skip-ids must be between 0 and %d", maxSkip)
 	}
 	return nil
 }
@@ -32,14 +31,14 @@ func idsToSkip(c *cli.Context, b *zkserver.Backup, mayLackWrites bool) int {
 	if c.IsSet("skip-ids") || !mayLackWrites {
 		return c.Int("skip-ids")
 	}
-	return restore.DefaultSkip(time.Since(b.Time))
+	return defaultSkip(time.Since(b.Time))
 }
 
 // editQueues prepares a tree that may lack the latest writes. It skips the given number of task
 // IDs in every cluster, suspends the garbage collection of blobs, and pauses all queues if pause is
 // true. It returns the new tree and a report for the user.
 func editQueues(t *tree.Tree, zxid int64, skip int, pause bool) (*tree.Tree, string, error) {
-	e := restore.NewEditor(t, zxid)
+	e := newQueueEditor(t, zxid)
 	var report strings.Builder
 	for _, c := range e.Clusters() {
 		if skip > 0 {
@@ -64,6 +63,6 @@ func editQueues(t *tree.Tree, zxid int64, skip int, pause bool) (*tree.Tree, str
 	return t, report.String(), err
 }
 
-func describeCounter(c *restore.Cluster) string {
+func describeCounter(c *storedCluster) string {
 	return fmt.Sprintf("%s: the next task is %s\n", c.Tasks, c.Next.TaskID().Short())
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
-	"github.com/mwqueue/mw/internal/data/restore"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/urfave/cli/v2"
 )
@@ -39,7 +38,7 @@ Example:
 			}
 			var report string
 			b, kept, err := zkserver.MakeStandaloneWith(c.Context, dir, func(b *zkserver.Backup) (err error) {
-				b.Tree, report, err = editQueues(b.Tree, b.Zxid, restore.DefaultSkip(time.Since(b.Time)), false)
+				b.Tree, report, err = editQueues(b.Tree, b.Zxid, defaultSkip(time.Since(b.Time)), false)
 				return err
 			})
 			if err != nil {

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/internal/data/restore"
 	"github.com/mwqueue/mw/internal/record/taskcounter"
 	"github.com/mwqueue/mw/zkserver/apache"
 	"github.com/urfave/cli/v2"
@@ -61,7 +60,7 @@ func wrapCounter(c *cli.Context) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", from, err)
 	}
-	e := restore.NewEditor(t, state.Zxid)
+	e := newQueueEditor(t, state.Zxid)
 	var report strings.Builder
 	for _, cluster := range e.Clusters() {
 		if e.Wrap(cluster) {

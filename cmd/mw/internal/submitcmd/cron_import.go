@@ -21,7 +21,6 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/security/caller"
-	"github.com/mwqueue/mw/internal/syntax/crontab"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -74,7 +73,7 @@ func importCrontab(c *cli.Context) error {
 		return err
 	}
 	m := crontabImport{
-		prefix:    cmp.Or(c.String("prefix"), crontab.NameWord(filepath.Base(file)), "cron"),
+		prefix:    cmp.Or(c.String("prefix"), nameWord(filepath.Base(file)), "cron"),
 		hasPrefix: c.String("prefix") != "", source: crontabSource(file), isStream: isStream(file),
 	}
 	if len(entries) == 0 && m.isStream { // "crontab -l" may have failed.
@@ -118,7 +117,7 @@ func importCrontab(c *cli.Context) error {
 
 // warnDuplicates warns about added jobs that already have a schedule, as after the file was renamed.
 func warnDuplicates(steps []importStep, existing []ops.Schedule) {
-	names := make(map[crontab.Job]string)
+	names := make(map[cronJob]string)
 	for _, s := range existing {
 		names[jobOf(s.Cron, s.Spec)] = s.Name
 	}
@@ -216,7 +215,7 @@ func (s importStep) apply(c *cli.Context, client ops.Queue) (stored ops.Schedule
 	return client.Schedule(c.Context, s.name)
 }
 
-func readCrontab(c *cli.Context, file string) ([]crontab.Entry, error) {
+func readCrontab(c *cli.Context, file string) ([]crontabEntry, error) {
 	from := os.Stdin
 	if file != fromStdin {
 		f, err := os.Open(file)
@@ -234,7 +233,7 @@ func readCrontab(c *cli.Context, file string) ([]crontab.Entry, error) {
 	if path, err := filepath.Abs(file); err == nil && !c.IsSet("system") {
 		isSystem = path == "/etc/crontab" || filepath.Dir(path) == "/etc/cron.d"
 	}
-	entries, err := crontab.Parse(string(data), isSystem)
+	entries, err := parseCrontab(string(data), isSystem)
 	switch {
 	case err != nil:
 		return nil, cmdline.Usagef(c, "%s:%v", file, err)
@@ -245,7 +244,7 @@ func readCrontab(c *cli.Context, file string) ([]crontab.Entry, error) {
 }
 
 // scheduleOf converts a crontab's entry to a schedule, with the flags of the command line.
-func (m crontabImport) scheduleOf(c *cli.Context, e crontab.Entry) (s task.Schedule, err error) {
+func (m crontabImport) scheduleOf(c *cli.Context, e crontabEntry) (s task.Schedule, err error) {
 	if e.Times == "@reboot" {
 		return s, errors.New("@reboot has no equivalent in a cluster: remove the line")
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/security/seal"
-	"github.com/mwqueue/mw/internal/syntax/crontab"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -51,7 +50,7 @@ const (
 // plan returns a step for each entry, followed by the removals. It also returns the schedules of the prefix
 // that have no entry, but must not be removed. It does no I/O.
 func (m crontabImport) plan(existing []ops.Schedule) (steps []importStep, kept []*ops.Schedule, err error) {
-	var entries []crontab.Job
+	var entries []cronJob
 	for i, s := range m.schedules {
 		entries, steps = append(entries, jobOf(s.Cron, specOf(s))), append(steps, importStep{after: &m.schedules[i]})
 	}
@@ -65,7 +64,7 @@ func (m crontabImport) plan(existing []ops.Schedule) (steps []importStep, kept [
 	for i := range steps {
 		s := &steps[i]
 		if s.before == nil {
-			s.name = crontab.NewName(m.prefix, entries[i].Command, taken)
+			s.name = newScheduleName(m.prefix, entries[i].Command, taken)
 		}
 		if err := task.CheckSchedule(s.name); err != nil {
 			return nil, nil, err
@@ -83,9 +82,9 @@ func (m crontabImport) plan(existing []ops.Schedule) (steps []importStep, kept [
 }
 
 // matchSteps assigns schedules to the steps that have none, and returns the remaining schedules.
-func matchSteps(steps []importStep, entries []crontab.Job, schedules []*ops.Schedule) []*ops.Schedule {
+func matchSteps(steps []importStep, entries []cronJob, schedules []*ops.Schedule) []*ops.Schedule {
 	var open []*importStep
-	var wanted, jobs []crontab.Job
+	var wanted, jobs []cronJob
 	for i := range steps {
 		if steps[i].before == nil {
 			open, wanted = append(open, &steps[i]), append(wanted, entries[i])
@@ -95,7 +94,7 @@ func matchSteps(steps []importStep, entries []crontab.Job, schedules []*ops.Sche
 		jobs = append(jobs, jobOf(s.Cron, s.Spec))
 	}
 	left := slices.Clone(schedules)
-	for i, match := range crontab.Match(wanted, jobs) {
+	for i, match := range matchJobs(wanted, jobs) {
 		if match >= 0 {
 			open[i].name, open[i].before, left[match] = schedules[match].Name, schedules[match], nil
 		}
@@ -109,12 +108,12 @@ func specOf(s task.Schedule) task.Spec {
 	return spec
 }
 
-func jobOf(times string, spec task.Spec) crontab.Job {
+func jobOf(times string, spec task.Spec) cronJob {
 	context := task.Spec{Env: spec.Env, Stdin: spec.Stdin, Dir: spec.Dir}.Encode()
-	return crontab.Job{Times: times, Command: spec.Shell, Context: string(context)}
+	return cronJob{Times: times, Command: spec.Shell, Context: string(context)}
 }
 
-func (m crontabImport) originOf(s ops.Schedule, entries []crontab.Job) origin {
+func (m crontabImport) originOf(s ops.Schedule, entries []cronJob) origin {
 	prefix, isLabelled := s.Spec.Labels[prefixLabel]
 	isOwn, isSameSource := s.Owner == m.owner, s.Spec.Labels[sourceLabel] == m.source
 	switch {
@@ -131,12 +130,12 @@ func (m crontabImport) originOf(s ops.Schedule, entries []crontab.Job) origin {
 }
 
 // originOfUnlabelled classifies a schedule that release 1.1.0 imported, or that was added by hand.
-func (m crontabImport) originOfUnlabelled(s ops.Schedule, entries []crontab.Job) origin {
+func (m crontabImport) originOfUnlabelled(s ops.Schedule, entries []cronJob) origin {
 	switch isOwn := s.Owner == m.owner || s.Owner == ""; {
-	case s.Spec.Shell == "" || !crontab.HasName(m.prefix, s.Spec.Shell, s.Name):
+	case s.Spec.Shell == "" || !isScheduleNameOf(m.prefix, s.Spec.Shell, s.Name):
 	case isOwn && s.Spec.Interpreter != "": // An import always sets the shell, unlike "mw cron add".
 		return unknownCrontab
-	case isOwn && slices.ContainsFunc(entries, func(e crontab.Job) bool { return e.Command == s.Spec.Shell }),
+	case isOwn && slices.ContainsFunc(entries, func(e cronJob) bool { return e.Command == s.Spec.Shell }),
 		slices.Contains(entries, jobOf(s.Cron, s.Spec)):
 		return otherCrontab
 	}

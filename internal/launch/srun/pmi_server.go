@@ -1,4 +1,4 @@
-package pmi
+package srun
 
 import (
 	"cmp"
@@ -6,8 +6,19 @@ import (
 	"strconv"
 )
 
-// A Server answers the requests of all ranks of one step. It is not safe for concurrent use.
-type Server struct {
+// A pmiServer implements PMI-1, the process management interface through which the ranks of an MPICH program
+// find each other. It serves one step, does no I/O, and is not safe for concurrent use.
+//
+// A rank inherits a connected socket, whose descriptor is in PMI_FD. It sends one request and waits for
+// the reply. Each message is a line of KEY=VALUE words, of which the first has the key "cmd":
+//
+//	cmd=put kvsname=42.0 key=address-3 value=0A1B
+//	cmd=put_result rc=0
+//
+// The ranks put their network addresses into a shared key-value store, meet at a barrier, and get each
+// other's addresses. The messages are specified in src/pmi/maint/pmi-1.1.txt of MPICH's source. The
+// server supports all of them except those that spawn processes.
+type pmiServer struct {
 	name     string // of the key-value store
 	ranks    []rankState
 	values   map[string]string
@@ -15,7 +26,7 @@ type Server struct {
 	waiting  int               // the number of ranks at the barrier
 	isUsed   bool
 
-	firstExit *exit // no barrier can complete once a rank has exited
+	firstExit *rankExit // no barrier can complete once a rank has exited
 }
 
 type rankState struct {
@@ -23,24 +34,25 @@ type rankState struct {
 	isWaiting     bool // at the barrier
 }
 
-type exit struct{ rank, code int }
+type rankExit struct{ rank, code int }
 
-// A Reply is a line for a rank, without its newline.
-type Reply struct {
+// A pmiReply is a line for a rank, without its newline.
+type pmiReply struct {
 	Rank int
 	Line string
 }
 
-// A Failure reports that the program cannot continue. The caller must stop all ranks.
-type Failure struct {
+// A pmiFailure reports that the program cannot continue. The caller must stop all ranks,
+// because an MPI library waits forever for a rank that has died.
+type pmiFailure struct {
 	Reason string
 	Code   int // the step's exit code; 0 only after MPI_Abort with that code
 }
 
-// NewServer returns a server for at least one rank. The nodeOf parameter holds each rank's node. The
+// newPMIServer returns a server for at least one rank. The nodeOf parameter holds each rank's node. The
 // nodes are numbered from 0, in the order of their first ranks.
-func NewServer(name string, nodeOf []int) *Server {
-	s := &Server{name: name, ranks: make([]rankState, len(nodeOf)), values: make(map[string]string), services: make(map[string]string)}
+func newPMIServer(name string, nodeOf []int) *pmiServer {
+	s := &pmiServer{name: name, ranks: make([]rankState, len(nodeOf)), values: make(map[string]string), services: make(map[string]string)}
 	if mapping := processMapping(nodeOf); mapping != "" {
 		s.values["PMI_process_mapping"] = mapping
 	}
@@ -48,14 +60,14 @@ func NewServer(name string, nodeOf []int) *Server {
 }
 
 // IsUsed reports whether any rank has initialized MPI.
-func (s *Server) IsUsed() bool { return s.isUsed }
+func (s *pmiServer) IsUsed() bool { return s.isUsed }
 
 // Handle processes one line from a rank, without its newline.
-func (s *Server) Handle(rank int, line string) ([]Reply, *Failure) {
-	fail := func(format string, args ...any) ([]Reply, *Failure) {
-		return nil, &Failure{fmt.Sprintf("task %d ", rank) + fmt.Sprintf(format, args...), 1}
+func (s *pmiServer) Handle(rank int, line string) ([]pmiReply, *pmiFailure) {
+	fail := func(format string, args ...any) ([]pmiReply, *pmiFailure) {
+		return nil, &pmiFailure{fmt.Sprintf("task %d ", rank) + fmt.Sprintf(format, args...), 1}
 	}
-	r, err := parseRequest(line)
+	r, err := parsePMIRequest(line)
 	switch {
 	case rank < 0 || rank >= len(s.ranks):
 		return fail("does not belong to the step")
@@ -74,20 +86,20 @@ func (s *Server) Handle(rank int, line string) ([]Reply, *Failure) {
 	if answer == "" {
 		return fail("sent the unsupported PMI request %.60q: start the program with mpirun", line)
 	}
-	return []Reply{{rank, answer}}, nil
+	return []pmiReply{{rank, answer}}, nil
 }
 
 // aborted returns the failure for MPI_Abort. A code such as 256 must not become a success.
-func aborted(rank int, text string) *Failure {
+func aborted(rank int, text string) *pmiFailure {
 	code, err := strconv.Atoi(text)
 	if err != nil || code != 0 {
 		code = cmp.Or(code&0xff, 1)
 	}
-	return &Failure{fmt.Sprintf("task %d aborted the MPI program with the code %.12s", rank, text), code}
+	return &pmiFailure{fmt.Sprintf("task %d aborted the MPI program with the code %.12s", rank, text), code}
 }
 
 // answer returns the reply to a request that concerns only one rank, or "" for an unknown request.
-func (s *Server) answer(rank *rankState, r request) string {
+func (s *pmiServer) answer(rank *rankState, r pmiRequest) string {
 	switch r["cmd"] {
 	case "init":
 		rank.isInitialized, s.isUsed = true, true
@@ -96,7 +108,7 @@ func (s *Server) answer(rank *rankState, r request) string {
 		rank.isInitialized = false
 		return "cmd=finalize_ack"
 	case "get_maxes":
-		return fmt.Sprintf("cmd=maxes kvsname_max=%d keylen_max=%d vallen_max=%d", maxName, maxKey, maxValue)
+		return fmt.Sprintf("cmd=maxes kvsname_max=%d keylen_max=%d vallen_max=%d", maxPMIName, maxPMIKey, maxPMIValue)
 	case "get_appnum":
 		return "cmd=appnum appnum=0"
 	case "get_universe_size":
@@ -133,7 +145,7 @@ func (s *Server) answer(rank *rankState, r request) string {
 }
 
 // enterBarrier releases all ranks when the last rank arrives.
-func (s *Server) enterBarrier(rank int) (replies []Reply, _ *Failure) {
+func (s *pmiServer) enterBarrier(rank int) (replies []pmiReply, _ *pmiFailure) {
 	if !s.ranks[rank].isWaiting {
 		s.ranks[rank].isWaiting = true
 		s.waiting++
@@ -144,26 +156,26 @@ func (s *Server) enterBarrier(rank int) (replies []Reply, _ *Failure) {
 	s.waiting = 0
 	for i := range s.ranks {
 		s.ranks[i].isWaiting = false
-		replies = append(replies, Reply{i, "cmd=barrier_out"})
+		replies = append(replies, pmiReply{i, "cmd=barrier_out"})
 	}
 	return replies, nil
 }
 
 // checkBarrier returns a failure if ranks wait for a rank that has exited.
-func (s *Server) checkBarrier() *Failure {
+func (s *pmiServer) checkBarrier() *pmiFailure {
 	if s.waiting == 0 || s.firstExit == nil {
 		return nil
 	}
-	return &Failure{fmt.Sprintf("task %d has exited, but other tasks wait for it to initialize MPI", s.firstExit.rank), max(s.firstExit.code, 1)}
+	return &pmiFailure{fmt.Sprintf("task %d has exited, but other tasks wait for it to initialize MPI", s.firstExit.rank), max(s.firstExit.code, 1)}
 }
 
 // Exited records the exit of a rank.
-func (s *Server) Exited(rank, code int) *Failure {
+func (s *pmiServer) Exited(rank, code int) *pmiFailure {
 	if s.firstExit == nil {
-		s.firstExit = &exit{rank, code}
+		s.firstExit = &rankExit{rank, code}
 	}
 	if rank >= 0 && rank < len(s.ranks) && s.ranks[rank].isInitialized {
-		return &Failure{fmt.Sprintf("task %d exited without calling MPI_Finalize", rank), max(code, 1)}
+		return &pmiFailure{fmt.Sprintf("task %d exited without calling MPI_Finalize", rank), max(code, 1)}
 	}
 	return s.checkBarrier()
 }

@@ -1,4 +1,4 @@
-package crontab
+package submitcmd
 
 import (
 	"cmp"
@@ -11,34 +11,34 @@ import (
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 )
 
-// A Job is a crontab's entry or a schedule, reduced to what identifies it.
-type Job struct {
+// A cronJob is a crontab's entry or a schedule, reduced to what identifies it.
+type cronJob struct {
 	Times, Command string
 	Context        string // the variables, input and directory, in any fixed encoding
 }
 
-// Match pairs the entries of a crontab with the schedules of its previous import, regardless of their
+// matchJobs pairs the entries of a crontab with the schedules of its previous import, regardless of their
 // order. For each entry, it returns the index of a schedule, or -1 if the entry is new.
-func Match(entries, schedules []Job) []int {
+func matchJobs(entries, schedules []cronJob) []int {
 	matches, used := slices.Repeat([]int{-1}, len(entries)), make([]bool, len(schedules))
 	entryCount, scheduleCount := countPrograms(entries), countPrograms(schedules)
 	// The keys go from the strongest evidence to the weakest. A zero key matches nothing.
-	for _, key := range []func(Job) Job{
-		func(j Job) Job { return j },
-		func(j Job) Job { return Job{Command: j.Command, Context: j.Context} },
-		func(j Job) Job { return Job{Command: j.Command, Times: j.Times} },
-		func(j Job) Job { return Job{Command: j.Command} },
-		func(j Job) Job { return Job{Command: program(j.Command), Times: j.Times} },
-		func(j Job) Job {
-			if p := program(j.Command); entryCount[p] == 1 && scheduleCount[p] == 1 {
-				return Job{Command: p}
+	for _, key := range []func(cronJob) cronJob{
+		func(j cronJob) cronJob { return j },
+		func(j cronJob) cronJob { return cronJob{Command: j.Command, Context: j.Context} },
+		func(j cronJob) cronJob { return cronJob{Command: j.Command, Times: j.Times} },
+		func(j cronJob) cronJob { return cronJob{Command: j.Command} },
+		func(j cronJob) cronJob { return cronJob{Command: jobProgram(j.Command), Times: j.Times} },
+		func(j cronJob) cronJob {
+			if p := jobProgram(j.Command); entryCount[p] == 1 && scheduleCount[p] == 1 {
+				return cronJob{Command: p}
 			}
-			return Job{}
+			return cronJob{}
 		},
 	} {
-		free := make(map[Job][]int)
+		free := make(map[cronJob][]int)
 		for i, s := range schedules {
-			if k := key(s); !used[i] && k != (Job{}) {
+			if k := key(s); !used[i] && k != (cronJob{}) {
 				free[k] = append(free[k], i)
 			}
 		}
@@ -52,17 +52,17 @@ func Match(entries, schedules []Job) []int {
 	return matches
 }
 
-func countPrograms(jobs []Job) map[string]int {
+func countPrograms(jobs []cronJob) map[string]int {
 	counts := make(map[string]int)
 	for _, j := range jobs {
-		counts[program(j.Command)]++
+		counts[jobProgram(j.Command)]++
 	}
 	return counts
 }
 
-// program returns what a command runs: its programs, and the arguments that look like files. The
+// jobProgram returns what a command runs: its programs, and the arguments that look like files. The
 // entries "cd /srv && ./a" and "python b.py" are thus distinct from "cd /srv && ./c" and "python d.py".
-func program(command string) string {
+func jobProgram(command string) string {
 	var words []string
 	for _, call := range shellsyntax.Calls(command) {
 		words = append(words, call[0])
@@ -82,22 +82,22 @@ var (
 	numberSuffix      = lazyregexp.New(`^(-[0-9]+)?$`)
 )
 
-// NameWord converts text to a part of a schedule's name. The result may be empty.
-func NameWord(text string) string {
+// nameWord converts text to a part of a schedule's name. The result may be empty.
+func nameWord(text string) string {
 	word := nonNameCharacters().ReplaceAllString(text, "-")
 	return strings.Trim(word[:min(len(word), 24)], "-_")
 }
 
 // baseName names an entry after the first word of its command that is not a variable assignment. The
-// rule must not change, because [HasName] recognizes stored schedules by it.
+// rule must not change, because [isScheduleNameOf] recognizes stored schedules by it.
 func baseName(prefix, command string) string {
 	words := slices.DeleteFunc(strings.Fields(command), plainAssignment().MatchString)
-	return prefix + "-" + cmp.Or(NameWord(path.Base(append(words, "")[0])), "job")
+	return prefix + "-" + cmp.Or(nameWord(path.Base(append(words, "")[0])), "job")
 }
 
-// NewName returns a name for an entry's schedule, and adds it to the taken names. If necessary, the name
+// newScheduleName returns a name for an entry's schedule, and adds it to the taken names. If necessary, the name
 // has a suffix such as -2.
-func NewName(prefix, command string, taken map[string]bool) string {
+func newScheduleName(prefix, command string, taken map[string]bool) string {
 	base := baseName(prefix, command)
 	name := base
 	for n := 2; taken[name]; n++ {
@@ -107,8 +107,8 @@ func NewName(prefix, command string, taken map[string]bool) string {
 	return name
 }
 
-// HasName reports whether [NewName] could have returned the name for the command.
-func HasName(prefix, command, name string) bool {
+// isScheduleNameOf reports whether [newScheduleName] could have returned the name for the command.
+func isScheduleNameOf(prefix, command, name string) bool {
 	suffix, ok := strings.CutPrefix(name, baseName(prefix, command))
 	return ok && numberSuffix().MatchString(suffix)
 }

@@ -1,5 +1,4 @@
-// Package crontab parses the files of crontab(5), as Vixie cron and cronie read them. It is pure.
-package crontab
+package submitcmd
 
 import (
 	"fmt"
@@ -10,8 +9,8 @@ import (
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 )
 
-// An Entry is one job of a crontab.
-type Entry struct {
+// A crontabEntry is one job of a crontab.
+type crontabEntry struct {
 	Line    int
 	Times   string // five fields, or a shortcut such as @daily
 	User    string // set only in a system crontab
@@ -25,9 +24,9 @@ var (
 	firstField = lazyregexp.New(`^([^ \t]+)[ \t]*`)
 )
 
-// Parse returns the entries of a crontab. In a system crontab, a user name follows the times. Parse
-// does not validate the times.
-func Parse(text string, isSystem bool) (entries []Entry, err error) {
+// parseCrontab returns the entries of a crontab(5), as Vixie cron and cronie read them. In a system
+// crontab, a user name follows the times. It does not validate the times.
+func parseCrontab(text string, isSystem bool) (entries []crontabEntry, err error) {
 	env := make(map[string]string)
 	for i, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
 		line = strings.TrimLeft(strings.TrimSuffix(line, "\r"), " \t")
@@ -64,7 +63,7 @@ func unquote(value string) string {
 	return value
 }
 
-func parseEntry(line string, isSystem bool) (e Entry, ok bool) {
+func parseEntry(line string, isSystem bool) (e crontabEntry, ok bool) {
 	line = strings.TrimPrefix(line, "-") // in cronie, a leading dash only turns off logging
 	next := func() string {
 		found := firstField().FindStringSubmatch(line)

@@ -1,4 +1,4 @@
-package crontab
+package submitcmd
 
 import (
 	"strings"
@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-const sample = `# m h dom mon dow command
+const sampleCrontab = `# m h dom mon dow command
 A = "x y "
  5 0 * * *  date +\%F \\ # no comment
 CRON_TZ=Asia/Tokyo
@@ -16,36 +16,36 @@ A=
 -0 22 * * 1-5 B=1 cat%one%
 `
 
-func TestParse(t *testing.T) {
+func TestParseCrontab(t *testing.T) {
 	later := map[string]string{"A": "", "CRON_TZ": "Asia/Tokyo"}
-	want := []Entry{
+	want := []crontabEntry{
 		{Line: 3, Times: "5 0 * * *", Command: `date +%F \\ # no comment`, Env: map[string]string{"A": "x y "}},
 		{Line: 6, Times: "@daily", Command: `mail -s "a%b" joe`, Stdin: "Joe,\n\n100% sure?\n", Env: later},
 		{Line: 7, Times: "0 22 * * 1-5", Command: "B=1 cat", Stdin: "one\n", Env: later},
 	}
-	got, err := Parse(sample, false)
+	got, err := parseCrontab(sampleCrontab, false)
 	if diff := cmp.Diff(want, got); err != nil || diff != "" {
 		t.Errorf("%v\n%s", err, diff)
 	}
-	got, err = Parse("17 * * * * root cd / && run-parts x\r\n", true)
+	got, err = parseCrontab("17 * * * * root cd / && run-parts x\r\n", true)
 	if err != nil || got[0].User != "root" || got[0].Command != "cd / && run-parts x" {
 		t.Errorf("system crontab: got %+v, %v", got, err)
 	}
 }
 
-func TestParseNamesTheInvalidLine(t *testing.T) {
+func TestParseCrontabNamesTheInvalidLine(t *testing.T) {
 	for _, line := range []string{"* * * * *", "* * * * * root", "@daily root %input", "a\xffb", "word"} {
-		if _, err := Parse("\n"+line, true); err == nil || !strings.HasPrefix(err.Error(), "2: ") {
+		if _, err := parseCrontab("\n"+line, true); err == nil || !strings.HasPrefix(err.Error(), "2: ") {
 			t.Errorf("%q: got %v, want an error for line 2", line, err)
 		}
 	}
 }
 
-func FuzzParse(f *testing.F) {
-	f.Add(sample, false)
+func FuzzParseCrontab(f *testing.F) {
+	f.Add(sampleCrontab, false)
 	f.Add("* * * * * root a\\", true)
 	f.Fuzz(func(t *testing.T, text string, isSystem bool) {
-		entries, _ := Parse(text, isSystem)
+		entries, _ := parseCrontab(text, isSystem)
 		for _, e := range entries {
 			if strings.TrimSpace(e.Command) == "" || e.Stdin != "" && !strings.HasSuffix(e.Stdin, "\n") {
 				t.Errorf("invalid entry %+v", e)

@@ -1,4 +1,4 @@
-package restore_test
+package servercmd
 
 import (
 	"bytes"
@@ -15,7 +15,6 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/doctor"
-	"github.com/mwqueue/mw/internal/data/restore"
 	"github.com/mwqueue/mw/internal/record/taskcounter"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
@@ -40,14 +39,14 @@ func TestLongCounterCrossing(t *testing.T) {
 	}
 	run("restore", func(t *testing.T) {
 		s := startServer(t, 0)
-		cross(t, s.Addr(), half+restore.MaxSkip, func(*submit.Client) {
+		cross(t, s.Addr(), half+maxSkip, func(*submit.Client) {
 			s.Stop()
 			var file bytes.Buffer
 			check(t, zkserver.BackupDir(t.Context(), s.Dir(), &file))
 			b := must(zkserver.ReadBackup(&file))(t)
 			b.EndSessions()
-			e := restore.NewEditor(b.Tree, b.Zxid)
-			e.Skip(e.Clusters()[0], restore.MaxSkip)
+			e := newQueueEditor(b.Tree, b.Zxid)
+			e.Skip(e.Clusters()[0], maxSkip)
 			b.Tree = must(e.Tree())(t)
 			check(t, os.RemoveAll(s.Dir()))
 			check(t, b.Restore(s.Dir()))
@@ -72,7 +71,7 @@ func TestInteropCounterCrossing(t *testing.T) {
 			s.Kill()
 			state := must(apache.Read(dir, ""))(t)
 			state.DropEphemerals()
-			e := restore.NewEditor(must(state.Tree())(t), state.Zxid)
+			e := newQueueEditor(must(state.Tree())(t), state.Zxid)
 			if !e.Wrap(e.Clusters()[0]) {
 				t.Fatal("Wrap did nothing")
 			}

@@ -1,7 +1,4 @@
-// Package restore edits the task queues in a znode tree while no server is running. It advances
-// their task counters, so that IDs that were issued after a backup are not issued again. It also
-// pauses their queues, and records the restore.
-package restore
+package servercmd
 
 import (
 	"crypto/rand"
@@ -20,27 +17,28 @@ import (
 	"github.com/mwqueue/mw/zkserver/tree"
 )
 
-// MaxSkip is the most task numbers that a restore skips. It keeps restored tasks well within 2³¹
+// maxSkip is the most task numbers that a restore skips. It keeps restored tasks well within 2³¹
 // numbers of new tasks; see [task.Seq.Compare].
-const MaxSkip = 1 << 29
+const maxSkip = 1 << 29
 
-// DefaultSkip returns how many task numbers to skip when data of the given age is restored:
+// defaultSkip returns how many task numbers to skip when data of the given age is restored:
 // 10,000,000 plus 1,000 per second. Because the result grows with time, a second restore of the same
 // backup also skips the numbers that were issued after the first restore.
-func DefaultSkip(age time.Duration) int {
-	return int(min(10_000_000+1000*int64(max(age, 0)/time.Second), MaxSkip))
+func defaultSkip(age time.Duration) int {
+	return int(min(10_000_000+1000*int64(max(age, 0)/time.Second), maxSkip))
 }
 
-// An Editor changes a copy of a tree.
-type Editor struct {
+// A queueEditor changes the task queues in a copy of a tree while no server is running. It advances their task
+// counters, so that IDs issued after a backup are not issued again. It also pauses queues and records the restore.
+type queueEditor struct {
 	original *tree.Tree
 	zxid     int64
-	clusters []*Cluster
+	clusters []*storedCluster
 	changed  map[string]tree.Record // new and replaced znodes, by path
 }
 
-// A Cluster is one task queue in the tree. Several clusters can share a tree through chroots.
-type Cluster struct {
+// A storedCluster is one task queue in the tree. Several clusters can share a tree through chroots.
+type storedCluster struct {
 	Tasks string   // the path of its /tasks znode
 	Next  task.Seq // the number of its next task
 
@@ -49,13 +47,13 @@ type Cluster struct {
 	names []string // the children of /tasks
 }
 
-// NewEditor finds the clusters in a tree whose last transaction has the given zxid.
-func NewEditor(t *tree.Tree, zxid int64) *Editor {
-	e := &Editor{original: t, zxid: zxid, changed: make(map[string]tree.Record)}
-	byPath := make(map[string]*Cluster)
+// newQueueEditor finds the clusters in a tree whose last transaction has the given zxid.
+func newQueueEditor(t *tree.Tree, zxid int64) *queueEditor {
+	e := &queueEditor{original: t, zxid: zxid, changed: make(map[string]tree.Record)}
+	byPath := make(map[string]*storedCluster)
 	for r := range t.Records() {
 		if root, ok := strings.CutSuffix(r.Path, task.TasksPath); ok {
-			byPath[r.Path] = &Cluster{Tasks: r.Path, Next: task.Seq(r.Creates), root: root, tasks: r}
+			byPath[r.Path] = &storedCluster{Tasks: r.Path, Next: task.Seq(r.Creates), root: root, tasks: r}
 		}
 	}
 	for r := range t.Records() {
@@ -74,16 +72,16 @@ func NewEditor(t *tree.Tree, zxid int64) *Editor {
 	return e
 }
 
-func (e *Editor) exists(path string) bool {
+func (e *queueEditor) exists(path string) bool {
 	_, err := e.original.Exists(path)
 	return err == nil
 }
 
 // Clusters returns the clusters, ordered by path.
-func (e *Editor) Clusters() []*Cluster { return e.clusters }
+func (e *queueEditor) Clusters() []*storedCluster { return e.clusters }
 
 // Skip advances a cluster's task counter by n numbers.
-func (e *Editor) Skip(c *Cluster, n uint32) {
+func (e *queueEditor) Skip(c *storedCluster, n uint32) {
 	if n == 0 {
 		return
 	}
@@ -99,14 +97,14 @@ func (e *Editor) Skip(c *Cluster, n uint32) {
 
 // Wrap moves a cluster's task counter past the number at which Apache ZooKeeper stops counting. It
 // returns false and changes nothing if the counter is far from that number.
-func (e *Editor) Wrap(c *Cluster) bool {
+func (e *queueEditor) Wrap(c *storedCluster) bool {
 	if c.Next < taskcounter.Earliest || c.Next >= taskcounter.Wrapped {
 		return false
 	}
 	to := task.Seq(taskcounter.Wrapped)
 	if c.Next == taskcounter.Wrapped-1 {
 		// A stuck server issues negative numbers to pipelined requests, without storing the counter.
-		to += task.Seq(DefaultSkip(0))
+		to += task.Seq(defaultSkip(0))
 	}
 	e.Skip(c, uint32(to-c.Next))
 	return true
@@ -114,7 +112,7 @@ func (e *Editor) Wrap(c *Cluster) bool {
 
 // Pause pauses the default queue and every queue that has settings, unfinished tasks or a schedule.
 // It returns the names of the queues that were not paused before.
-func (e *Editor) Pause(c *Cluster) (paused []string, err error) {
+func (e *queueEditor) Pause(c *storedCluster) (paused []string, err error) {
 	var parent tree.Record
 	settings := make(map[string]tree.Record)
 	inUse := map[string]bool{task.DefaultQueue: true}
@@ -171,7 +169,7 @@ func childACL(parent []tree.ACL) []tree.ACL {
 
 // MarkRestored adds a restore to a cluster's [restorelog.Log]. The cluster then deletes no blobs until
 // an operator hands the store over. MarkRestored reports whether the cluster has a blob store.
-func (e *Editor) MarkRestored(c *Cluster) (hasStore bool) {
+func (e *queueEditor) MarkRestored(c *storedCluster) (hasStore bool) {
 	for r := range e.original.Records() {
 		switch r.Path {
 		case c.root + blobstore.Path:
@@ -187,7 +185,7 @@ func (e *Editor) MarkRestored(c *Cluster) (hasStore bool) {
 }
 
 // Tree returns the edited tree. It returns the original tree if nothing was changed.
-func (e *Editor) Tree() (*tree.Tree, error) {
+func (e *queueEditor) Tree() (*tree.Tree, error) {
 	if len(e.changed) == 0 {
 		return e.original, nil
 	}

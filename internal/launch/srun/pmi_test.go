@@ -1,4 +1,4 @@
-package pmi
+package srun
 
 import (
 	"fmt"
@@ -11,10 +11,10 @@ import (
 // play feeds lines such as "0 cmd=init" and "1 exit 3" to a server for two ranks. It returns the result
 // of the last line.
 func play(script string) (result string) {
-	s := NewServer("42.0", []int{0, 1})
+	s := newPMIServer("42.0", []int{0, 1})
 	for line := range strings.SplitSeq(script, "; ") {
-		var replies []Reply
-		var failure *Failure
+		var replies []pmiReply
+		var failure *pmiFailure
 		rank, text := int(line[0]-'0'), line[2:]
 		if code, ok := strings.CutPrefix(text, "exit "); ok {
 			n, _ := strconv.Atoi(code)
@@ -30,7 +30,7 @@ func play(script string) (result string) {
 	return result
 }
 
-func TestServer(t *testing.T) {
+func TestPMIServer(t *testing.T) {
 	const start = "0 cmd=init pmi_version=1 pmi_subversion=1"
 	for _, tt := range []struct{ name, script, want string }{
 		{"init", start, "[{0 cmd=response_to_init pmi_version=1 pmi_subversion=1 rc=0}]"},
@@ -79,20 +79,20 @@ func TestProcessMapping(t *testing.T) {
 }
 
 // A rank blocks until it has a reply, so every request except a barrier needs one reply or a failure.
-func FuzzRequests(f *testing.F) {
+func FuzzPMIRequests(f *testing.F) {
 	f.Add("cmd=init pmi_version=1\ncmd=put key=k value=a\\ b\\\ncmd=get key=k\ncmd=barrier_in\ncmd=barrier_in\ncmd=abort exitcode=-1")
 	f.Fuzz(func(t *testing.T, text string) {
-		s := NewServer("42.0", []int{0, 1})
+		s := newPMIServer("42.0", []int{0, 1})
 		for i, line := range strings.Split(text, "\n") {
 			replies, failure := s.Handle(i%2, line)
-			if r, _ := parseRequest(line); r["cmd"] != "barrier_in" && (failure == nil) != (len(replies) == 1) {
+			if r, _ := parsePMIRequest(line); r["cmd"] != "barrier_in" && (failure == nil) != (len(replies) == 1) {
 				t.Errorf("%q: got %v and the failure %v", line, replies, failure)
 			}
 			if failure != nil && (failure.Code < 0 || failure.Code > 255) {
 				t.Errorf("%q: the exit code is %d", line, failure.Code)
 			}
 			for _, reply := range replies {
-				if _, err := parseRequest(reply.Line); err != nil {
+				if _, err := parsePMIRequest(reply.Line); err != nil {
 					t.Errorf("%q: the reply %q is invalid: %v", line, reply.Line, err)
 				}
 			}

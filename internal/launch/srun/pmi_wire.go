@@ -1,4 +1,4 @@
-package pmi
+package srun
 
 import (
 	"errors"
@@ -8,21 +8,21 @@ import (
 
 // These limits are those of MPICH's own launcher.
 const (
-	maxName  = 256
-	maxKey   = 64
-	maxValue = 1024
+	maxPMIName  = 256
+	maxPMIKey   = 64
+	maxPMIValue = 1024
 )
 
-// A request holds the words of one line, by their keys.
-type request map[string]string
+// A pmiRequest holds the words of one line, by their keys.
+type pmiRequest map[string]string
 
-// parseRequest parses a line without its newline. A backslash escapes the next character. Values keep
+// parsePMIRequest parses a line without its newline. A backslash escapes the next character. Values keep
 // their backslashes, because the server only returns them to other ranks.
-func parseRequest(line string) (request, error) {
+func parsePMIRequest(line string) (pmiRequest, error) {
 	if !strings.HasPrefix(line, "cmd=") && !strings.HasPrefix(line, "mcmd=") || strings.ContainsAny(line, "\n\x00") {
 		return nil, errors.New("want one line that starts with cmd=")
 	}
-	r := make(request)
+	r := make(pmiRequest)
 	for line != "" {
 		end := 0
 		for end < len(line) && line[end] != ' ' {
@@ -59,7 +59,7 @@ func processMapping(nodeOf []int) string {
 			blocks = append(blocks, b)
 		}
 	}
-	const maxLength = maxValue - 64 // MPICH's limit for a whole line is maxValue.
+	const maxLength = maxPMIValue - 64 // MPICH's limit for a whole line is maxPMIValue.
 	text := "(vector"
 	for _, b := range blocks {
 		if text += fmt.Sprintf(",(%d,%d,%d)", b.first, b.nodes, b.ranks); len(text) >= maxLength {
