@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -165,4 +166,16 @@ func TestFullBatchesOfReportsDoNotWaitForEachOther(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestNextBatch(t *testing.T) {
+	var pending []*report
+	for range 2 * maxBatch {
+		pending = append(pending, &report{})
+	}
+	pending[0].notBefore = at(1)
+	batch, rest := nextBatch(pending, at(0))
+	if !slices.Equal(batch, pending[1:maxBatch+1]) || !slices.Equal(rest, slices.Concat(pending[:1], pending[maxBatch+1:])) {
+		t.Errorf("batch of %d, rest of %d", len(batch), len(rest))
+	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/policy/parent"
 	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/store/finish"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/gpu"
 	"github.com/mwqueue/mw/worker/output"
@@ -38,7 +39,7 @@ var (
 )
 
 // maxErrorText is the maximum length of the error message in an attempt record.
-const maxErrorText = 2 << 10
+const maxErrorText = finish.MaxErrorText
 
 // attempt is one run of a task by one worker instance.
 type attempt struct {
@@ -286,7 +287,7 @@ func (i *instance) handleAttemptEnd(e *attemptEnd) {
 		return
 	}
 	r := newReport(e)
-	if r.instance != i.name {
+	if r.Instance != i.name {
 		i.slots.release()
 		i.inherited--
 		// In the stopping phase, the task had already been reassigned, so there is nothing to

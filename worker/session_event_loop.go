@@ -409,7 +409,7 @@ func (i *instance) deregister() {
 // sessions expire.
 func (i *instance) deregisterFormer(live context.Context) {
 	if len(i.w.former) == 0 || i.inherited > 0 ||
-		slices.ContainsFunc(i.w.unreported, func(r *report) bool { return r.instance != i.name }) ||
+		slices.ContainsFunc(i.w.unreported, func(r *report) bool { return r.Instance != i.name }) ||
 		slices.ContainsFunc(i.w.former, i.w.turns.Any) {
 		return
 	}
@@ -431,8 +431,8 @@ func (i *instance) unfinished() map[task.ID]bool {
 		tasks[id] = true
 	}
 	for _, r := range i.w.unreported {
-		if r.attempt == 0 && r.status == "" && r.instance == i.name {
-			delete(tasks, r.task)
+		if r.IsHandBack() && r.Instance == i.name {
+			delete(tasks, r.Task)
 		}
 	}
 	return tasks

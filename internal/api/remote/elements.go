@@ -195,7 +195,7 @@ func (w *Worker) rangeOps(group []*report) (ops []coordinator.Op, _ array.Owed) 
 				part.Results[r.position] = a.Result
 			}
 		}
-		if r.storeFailure && !first.hasStatus {
+		if r.storeFailure && !first.arrayGone {
 			ops = append(ops, coordinator.CreateOp(failurePath(r.job), r.failureRecord(), coordinator.Persistent))
 		}
 		part.Spans, positions[i] = addToSpans(part.Spans, r.position, letter, again, positions[max(i-1, 0)]), r.position
@@ -205,7 +205,7 @@ func (w *Worker) rangeOps(group []*report) (ops []coordinator.Op, _ array.Owed) 
 		data := array.Assignment{Assignment: first.assigned, Owed: owed}.Encode()
 		ops[0] = coordinator.SetOp(w.path(first.job), jsonfields.KeepUnknown[array.Assignment](first.data, data), first.elements.version)
 	}
-	if !first.hasStatus {
+	if !first.arrayGone {
 		ops = append(ops, coordinator.CreateOp(array.PartPrefix(first.id()), part.Encode(), coordinator.Sequential))
 	}
 	return ops, owed
@@ -225,8 +225,8 @@ func (w *Worker) amendRange(ctx context.Context, group []*report, path string, c
 			owed = array.Owed{Next: first.elements.Last + 1}
 		}
 		first.elements.update(owed, stat.Version)
-	case errors.Is(cause, coordinator.ErrNoNode): // The array was deleted.
-		first.hasStatus = true
+	case errors.Is(cause, coordinator.ErrNoNode):
+		first.arrayGone = true
 	case errors.Is(cause, coordinator.ErrNodeExists) && path != array.PartPrefix(first.id()):
 		for _, r := range group {
 			r.storeFailure = r.storeFailure && failurePath(r.job) != path

@@ -1,7 +1,6 @@
 package remote
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,17 +12,13 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/data/spool"
-	"github.com/mwqueue/mw/internal/record/webhook"
 	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/store/finish"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
 )
 
-const (
-	exitCannotRun  = 126
-	maxErrorText   = 2 << 10
-	maxSkipNumbers = 64 // sequence numbers that are skipped to create one hook
-)
+const exitCannotRun = 126
 
 var outcomes = []string{"done", "failed", "snoozed", "timed_out", "expired", "cancelled", "interrupted", "returned"}
 
@@ -38,9 +33,7 @@ type report struct {
 
 	uploaded     bool // the blob store has the element's record
 	storeFailure bool // the element's record gets a znode; see planFailureRecords
-	hasStatus    bool // the task's status exists already, or the task was deleted
-	noWebhook    bool // the delivery was rejected, because no host has ever been allowed
-	skip         int  // the sequence numbers to skip before the hook
+	arrayGone    bool // the element's array was deleted
 }
 
 // handBack returns the reports that return unstarted jobs to the master.
@@ -146,110 +139,52 @@ func (w *Worker) conclude(ctx context.Context, j *job, record task.Attempt, took
 		charged = task.ParseAttempt(data).Charged
 	}
 	record.Worker, record.Deaths, record.Ended = w.instance, j.assigned.Lost, time.Now().UTC()
-	record.Started, record.Error = record.Ended.Add(-took), record.Error[:min(len(record.Error), maxErrorText)]
+	record.Started, record.Error = record.Ended.Add(-took), record.Error[:min(len(record.Error), finish.MaxErrorText)]
 	record, status := j.spec.Conclude(record, max(j.ordinal()-j.assigned.Declined, charged+1), charged, rand.Float64())
 	return &report{job: j, record: &record, status: status}, nil
 }
 
-// ops returns a report's operations. The first deletes the assignment, which fences the others.
-func (w *Worker) ops(r *report) []coordinator.Op {
-	ops := []coordinator.Op{coordinator.DeleteOp(w.path(r.job), coordinator.AnyVersion)}
-	status, number, record := r.status, 0, task.Attempt{}
-	if r.record != nil {
-		number, record = r.attempt, *r.record
-	}
-	if r.cancelled {
-		status, record.Again = cmp.Or(status, task.StatusCancelled), 0
-	}
-	if r.record != nil {
-		ops = append(ops, coordinator.CreateOp(task.AttemptPath(r.task, number), record.Encode(), coordinator.Persistent))
-	}
-	if status == "" || r.hasStatus {
-		return ops
-	}
-	ops = append(ops, coordinator.CreateOp(task.StatusPath(r.task), []byte(status), coordinator.Persistent))
-	if prefix, data := r.spec.Delivery(r.task, status, record); data != nil && !r.noWebhook {
-		ops = append(ops, coordinator.CreateOp(prefix, data, coordinator.Sequential))
-	}
-	if hook := r.spec.Hook(r.task, status, number, record); hook != nil {
-		ops = append(ops, coordinator.PassNumbers(task.TasksPath, r.skip)...)
-		ops = append(ops, coordinator.CreateOp(task.PathPrefix, hook, coordinator.Sequential))
-	}
-	return ops
-}
-
-// commit writes reports, and returns the IDs of those that are stale. After an unknown outcome, it
-// fails, and the worker repeats its request.
+// commit writes reports, and returns the IDs of those that are stale. If it fails, the worker repeats its request.
 func (w *Worker) commit(ctx context.Context, todo []*report) (stale []string, err error) {
 	todo, blocked := w.upload(ctx, todo)
 	if err := w.planFailureRecords(ctx, todo); err != nil {
 		return nil, err
 	}
-	isElement := func(r *report) bool { return r.elements != nil }
-	if stale, err = w.commitElements(ctx, slices.DeleteFunc(slices.Clone(todo), func(r *report) bool { return !isElement(r) })); err != nil {
+	var elements, tasks []*report
+	var writes []*finish.Report
+	for _, r := range todo {
+		if r.elements != nil {
+			elements = append(elements, r)
+		} else {
+			tasks, writes = append(tasks, r), append(writes, w.taskReport(r))
+		}
+	}
+	if stale, err = w.commitElements(ctx, elements); err != nil {
 		return stale, err
 	}
-	for todo = slices.DeleteFunc(todo, isElement); len(todo) > 0; {
-		var ops []coordinator.Op
-		var owners []int // the index of each operation's report
-		size := 0
-		for i, r := range todo {
-			if r.cancelled && r.spec.Handler == "" && r.fault == nil { // The webhook of an unstarted job needs its spec.
-				if err := w.load(ctx, r.job); err != nil {
-					return stale, err
-				}
-			}
-			more := w.ops(r)
-			for _, op := range more {
-				size += op.Size()
-			}
-			if i > 0 && (len(ops)+len(more) > coordinator.MaxMultiOps || size > coordinator.MaxMultiBytes) {
-				break
-			}
-			ops, owners = append(ops, more...), append(owners, slices.Repeat([]int{i}, len(more))...)
+	finish.Writer{Session: w.s, Log: w.store.log}.Write(ctx, writes)
+	for i, written := range writes {
+		if written.Err != nil {
+			return stale, written.Err
 		}
-		_, err := w.s.Commit(ctx, ops...)
-		if err == nil {
-			todo = todo[owners[len(owners)-1]+1:]
-			continue
-		}
-		refusal, refused := errors.AsType[*coordinator.MultiError](err)
-		if !refused {
-			return stale, err
-		}
-		i := owners[refusal.Index]
-		if retry, err := w.amend(ctx, todo[i], ops[refusal.Index].Path(), refusal); err != nil {
-			return stale, err
-		} else if !retry {
-			stale, todo = append(stale, todo[i].String()), slices.Delete(todo, i, i+1)
+		if written.Stale {
+			stale = append(stale, tasks[i].String())
 		}
 	}
 	return stale, w.parkReports(ctx, blocked)
 }
 
-// amend adjusts a report whose operation on a path was rejected. It returns false if the report is stale.
-func (w *Worker) amend(ctx context.Context, r *report, path string, cause error) (retry bool, err error) {
-	missing, exists := errors.Is(cause, coordinator.ErrNoNode), errors.Is(cause, coordinator.ErrNodeExists)
-	switch {
-	case strings.HasPrefix(path, webhook.Path):
-		r.noWebhook = true
-	case missing && path == w.path(r.job):
-		retry, r.cancelled = !r.cancelled, true // A cancellation renames the assignment.
-		return retry, nil
-	case missing && (r.record != nil || !r.hasStatus): // The task was deleted.
-		r.record, r.hasStatus = nil, true
-	case exists && path == task.StatusPath(r.task):
-		r.hasStatus = true
-	case exists && path == task.AttemptPath(r.task, r.attempt):
-		stat, found, err := w.s.Exists(ctx, w.path(r.job))
-		if err != nil || !found || stat.Czxid != r.fence { // A copy of this report was recorded.
-			return false, err
-		}
-		r.attempt++ // The attempt's znode was created by hand.
-	case exists && r.skip < maxSkipNumbers: // A znode that was created by hand has the hook's number.
-		r.skip = max(1, 2*r.skip)
-	default:
-		return false, cause
+// taskReport converts the report of a job that is not an array element.
+func (w *Worker) taskReport(r *report) *finish.Report {
+	f := &finish.Report{Instance: w.instance, Task: r.task, Fence: r.fence, Status: r.status}
+	if r.record != nil {
+		f.Attempt, f.Record = r.attempt, *r.record
 	}
-	return true, nil
+	if r.loaded {
+		f.Spec = &r.spec
+	}
+	if r.cancelled {
+		f.Cancel()
+	}
+	return f
 }

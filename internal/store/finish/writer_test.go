@@ -1,4 +1,4 @@
-package worker
+package finish
 
 import (
 	"context"
@@ -8,12 +8,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/record/webhook"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -46,7 +46,7 @@ func (f *fakeTree) Commit(_ context.Context, ops ...coordinator.Op) (zxid int64,
 			return 0, next.err
 		}
 	}
-	return 0, f.apply(ops)
+	return 99, f.apply(ops)
 }
 
 func (f *fakeTree) apply(ops []coordinator.Op) error {
@@ -71,7 +71,7 @@ func (f *fakeTree) apply(ops []coordinator.Op) error {
 		}
 		size += op.Size()
 	}
-	if size > coordinator.MaxMultiBytes {
+	if size > coordinator.MaxMultiBytes || len(ops) > coordinator.MaxMultiOps {
 		return coordinator.ErrTooLarge
 	}
 	for _, op := range ops {
@@ -79,6 +79,8 @@ func (f *fakeTree) apply(ops []coordinator.Op) error {
 			delete(f.nodes, op.Path())
 		} else if op.Path() == task.PathPrefix {
 			f.submitted++
+		} else if strings.HasPrefix(op.Path(), webhook.Path) {
+			f.nodes["delivery"] = 99
 		} else {
 			f.nodes[op.Path()] = 99
 		}
@@ -93,10 +95,6 @@ func (f *fakeTree) hasChildren(parent string) bool {
 		}
 	}
 	return false
-}
-
-func (f *fakeTree) Delete(_ context.Context, path string, version int32) error {
-	return f.apply([]coordinator.Op{coordinator.DeleteOp(path, version)})
 }
 
 func (f *fakeTree) Exists(_ context.Context, path string) (coordinator.Stat, bool, error) {
@@ -115,7 +113,7 @@ func (f *fakeTree) Children(_ context.Context, parent string) ([]string, coordin
 }
 
 func (f *fakeTree) Get(context.Context, string) ([]byte, coordinator.Stat, error) {
-	return nil, coordinator.Stat{}, nil
+	return []byte(`{"handler":"h","webhook":"https://example.com/"}`), coordinator.Stat{}, nil
 }
 
 func (f *fakeTree) Sync(context.Context, string) error { return nil }
@@ -138,10 +136,10 @@ func (f *fakeTree) rename(n int) {
 
 func taskNumber(n int) task.ID { return task.ID(fmt.Sprintf("task-%010d", n)) }
 
-func doneReport(n int) *report {
-	return &report{
-		instance: "w", task: taskNumber(n), fence: int64(10 + n), attempt: 1,
-		record: task.Attempt{Outcome: task.OutcomeDone}, status: task.StatusDone,
+func doneReport(n int) *Report {
+	return &Report{
+		Instance: "w", Task: taskNumber(n), Fence: int64(10 + n), Attempt: 1,
+		Record: task.Attempt{Outcome: task.OutcomeDone}, Status: task.StatusDone, Spec: &task.Spec{},
 	}
 }
 
@@ -171,7 +169,7 @@ var errUnknown = fmt.Errorf("%w: connection lost", coordinator.ErrUnknownOutcome
 var reportTests = []struct {
 	name    string
 	tasks   int
-	prepare func(f *fakeTree, batch []*report)
+	prepare func(f *fakeTree, batch []*Report)
 	multis  int
 	changes []string
 	rest    int
@@ -182,29 +180,29 @@ var reportTests = []struct {
 	},
 	{
 		name: "hand back", tasks: 1, multis: 1, changes: []string{"-a1"},
-		prepare: func(_ *fakeTree, batch []*report) { batch[0].attempt, batch[0].status = 0, "" },
+		prepare: func(_ *fakeTree, batch []*Report) { batch[0].Attempt, batch[0].Status = 0, "" },
 	},
 	{
 		name: "dead, without an attempt", tasks: 1, multis: 1, changes: []string{"+t1/status", "-a1"},
-		prepare: func(_ *fakeTree, batch []*report) { batch[0].attempt, batch[0].status = 0, task.StatusDead },
+		prepare: func(_ *fakeTree, batch []*Report) { batch[0].Attempt, batch[0].Status = 0, task.StatusDead },
 	},
 	{
 		name: "dead, status written manually", tasks: 1, multis: 2, changes: []string{"+t1/status", "-a1"},
-		prepare: func(f *fakeTree, batch []*report) {
-			batch[0].attempt, batch[0].status = 0, task.StatusDead
+		prepare: func(f *fakeTree, batch []*Report) {
+			batch[0].Attempt, batch[0].Status = 0, task.StatusDead
 			f.nodes[task.StatusPath(taskNumber(1))] = 50
 		},
 	},
 	{
 		name: "dead, task is gone", tasks: 1, multis: 2, changes: []string{"-a1", "-t1"},
-		prepare: func(f *fakeTree, batch []*report) {
-			batch[0].attempt, batch[0].status = 0, task.StatusDead
+		prepare: func(f *fakeTree, batch []*Report) {
+			batch[0].Attempt, batch[0].Status = 0, task.StatusDead
 			delete(f.nodes, task.Path(taskNumber(1)))
 		},
 	},
 	{
 		name: "manual attempts up to the maximum number", tasks: 1, multis: 2,
-		prepare: func(f *fakeTree, _ []*report) {
+		prepare: func(f *fakeTree, _ []*Report) {
 			for _, n := range []int{1, task.MaxAttempts, task.MaxAttempts + 1} {
 				f.nodes[task.AttemptPath(taskNumber(1), n)] = 50
 			}
@@ -213,50 +211,50 @@ var reportTests = []struct {
 	},
 	{
 		name: "interrupted", tasks: 1, multis: 1, changes: []string{"+t1/attempt-1", "-a1"},
-		prepare: func(_ *fakeTree, batch []*report) { batch[0].status = "" },
+		prepare: func(_ *fakeTree, batch []*Report) { batch[0].Status = "" },
 	},
 	{
 		name: "one was moved: only its result is dropped", tasks: 3, multis: 2,
-		prepare: func(f *fakeTree, _ []*report) { delete(f.nodes, task.AssignmentPath("w", taskNumber(2))) },
+		prepare: func(f *fakeTree, _ []*Report) { delete(f.nodes, task.AssignmentPath("w", taskNumber(2))) },
 		changes: []string{"+t1/attempt-1", "+t1/status", "+t3/attempt-1", "+t3/status", "-a1", "-a2", "-a3"},
 	},
 	{
 		name: "cancelled while finishing", tasks: 1, multis: 2, changes: []string{"+t1/attempt-1", "+t1/status", "-a1"},
-		prepare: func(f *fakeTree, _ []*report) { f.rename(1) },
+		prepare: func(f *fakeTree, _ []*Report) { f.rename(1) },
 	},
 	{
 		name: "cancelled while it was interrupted", tasks: 1, multis: 2, changes: []string{"+t1/attempt-1", "+t1/status", "-a1"},
-		prepare: func(f *fakeTree, batch []*report) { f.rename(1); batch[0].status = "" },
+		prepare: func(f *fakeTree, batch []*Report) { f.rename(1); batch[0].Status = "" },
 	},
 	{
 		name: "cancelled while it was handed back", tasks: 1, multis: 2, changes: []string{"+t1/status", "-a1"},
-		prepare: func(f *fakeTree, batch []*report) { f.rename(1); batch[0].attempt, batch[0].status = 0, "" },
+		prepare: func(f *fakeTree, batch []*Report) { f.rename(1); batch[0].Attempt, batch[0].Status = 0, "" },
 	},
 	{
 		name: "cancelled, and the answer lost", tasks: 1, multis: 1, rest: 1, changes: []string{"+a1.cancel", "-a1"},
-		prepare: func(f *fakeTree, batch []*report) {
+		prepare: func(f *fakeTree, batch []*Report) {
 			f.rename(1)
-			batch[0].cancel()
+			batch[0].Cancel()
 			f.faults = []fault{{errUnknown, false}}
 		},
 	},
 	{
 		name: "cancelled while the answer was lost", tasks: 1, multis: 1, rest: 1, changes: []string{"+a1.cancel", "-a1"},
-		prepare: func(f *fakeTree, _ []*report) { f.rename(1); f.faults = []fault{{errUnknown, false}} },
+		prepare: func(f *fakeTree, _ []*Report) { f.rename(1); f.faults = []fault{{errUnknown, false}} },
 	},
 	{
 		name: "status written manually", tasks: 1, multis: 2,
-		prepare: func(f *fakeTree, _ []*report) { f.nodes[task.StatusPath(taskNumber(1))] = 50 },
+		prepare: func(f *fakeTree, _ []*Report) { f.nodes[task.StatusPath(taskNumber(1))] = 50 },
 		changes: []string{"+t1/attempt-1", "+t1/status", "-a1"},
 	},
 	{
 		name: "attempt written manually", tasks: 1, multis: 2,
-		prepare: func(f *fakeTree, _ []*report) { f.nodes[task.AttemptPath(taskNumber(1), 1)] = 50 },
+		prepare: func(f *fakeTree, _ []*Report) { f.nodes[task.AttemptPath(taskNumber(1), 1)] = 50 },
 		changes: []string{"+t1/attempt-1", "+t1/attempt-2", "+t1/status", "-a1"},
 	},
 	{
 		name: "moved away and assigned to us again", tasks: 1, multis: 1,
-		prepare: func(f *fakeTree, _ []*report) {
+		prepare: func(f *fakeTree, _ []*Report) {
 			f.nodes[task.AttemptPath(taskNumber(1), 1)] = 50
 			f.nodes[task.AssignmentPath("w", taskNumber(1))] = 51
 		},
@@ -264,39 +262,44 @@ var reportTests = []struct {
 	},
 	{
 		name: "task is gone", tasks: 1, multis: 2,
-		prepare: func(f *fakeTree, _ []*report) { delete(f.nodes, task.Path(taskNumber(1))) },
+		prepare: func(f *fakeTree, _ []*Report) { delete(f.nodes, task.Path(taskNumber(1))) },
 		changes: []string{"-a1", "-t1"},
 	},
 	{
 		name: "reply lost, applied", tasks: 2, multis: 1,
-		prepare: func(f *fakeTree, _ []*report) { f.faults = []fault{{errUnknown, true}} },
+		prepare: func(f *fakeTree, _ []*Report) { f.faults = []fault{{errUnknown, true}} },
 		changes: []string{"+t1/attempt-1", "+t1/status", "+t2/attempt-1", "+t2/status", "-a1", "-a2"},
 	},
 	{
 		name: "reply lost, not applied", tasks: 2, multis: 1, rest: 2,
-		prepare: func(f *fakeTree, _ []*report) { f.faults = []fault{{errUnknown, false}} },
+		prepare: func(f *fakeTree, _ []*Report) { f.faults = []fault{{errUnknown, false}} },
 	},
 	{
 		name: "no server", tasks: 2, multis: 1, rest: 2,
-		prepare: func(f *fakeTree, _ []*report) { f.faults = []fault{{coordinator.ErrNoServer, false}} },
+		prepare: func(f *fakeTree, _ []*Report) { f.faults = []fault{{coordinator.ErrNoServer, false}} },
 	},
 	{
-		name: "too large together", tasks: 2, multis: 2, rest: 1,
-		prepare: func(_ *fakeTree, batch []*report) {
-			for _, r := range batch {
-				r.record.Error = strings.Repeat("x", coordinator.MaxMultiBytes*2/3)
-			}
-		},
-		changes: []string{"+t1/attempt-1", "+t1/status", "-a1"},
+		name: "too large for the server", tasks: 2, multis: 3,
+		prepare: func(f *fakeTree, _ []*Report) { f.faults = []fault{{coordinator.ErrTooLarge, false}} },
+		changes: []string{"+t1/attempt-1", "+t1/status", "+t2/attempt-1", "+t2/status", "-a1", "-a2"},
+	},
+	{
+		name: "recorded, assigned to us again, and cancelled", tasks: 1, multis: 2,
+		prepare: func(f *fakeTree, _ []*Report) { f.nodes[task.AttemptPath(taskNumber(1), 1)] = 50; f.rename(1) },
+		changes: []string{"+a1.cancel", "+t1/attempt-1", "-a1"},
+	},
+	{
+		name: "webhook without an outbox", tasks: 1, multis: 2, changes: []string{"+t1/attempt-1", "+t1/status", "-a1"},
+		prepare: func(_ *fakeTree, batch []*Report) { batch[0].Spec.Webhook = "https://example.com/" },
 	},
 	{
 		name: "too large alone", tasks: 1, multis: 2,
-		prepare: func(_ *fakeTree, batch []*report) { batch[0].record.Stdout = make([]byte, coordinator.MaxMultiBytes) },
+		prepare: func(_ *fakeTree, batch []*Report) { batch[0].Record.Stdout = make([]byte, coordinator.MaxMultiBytes) },
 		changes: []string{"+t1/attempt-1", "+t1/status", "-a1"},
 	},
 	{
 		name: "refused", tasks: 2, multis: 2, rest: 1,
-		prepare: func(f *fakeTree, batch []*report) {
+		prepare: func(f *fakeTree, batch []*Report) {
 			op := batch[0].appendOps(nil)[1]
 			f.faults = []fault{{&coordinator.MultiError{Index: 1, Op: op, Err: coordinator.ErrNoAuth}, false}}
 		},
@@ -304,18 +307,41 @@ var reportTests = []struct {
 	},
 }
 
+// write returns the reports that need no further try, and the rest.
+func write(ctx context.Context, f *fakeTree, batch []*Report) (done, rest []*Report) {
+	Writer{f, zerolog.Nop()}.Write(ctx, batch)
+	for _, r := range batch {
+		if r.Err != nil {
+			rest = append(rest, r)
+		} else if r.Stale != (r.Zxid != 0) {
+			done = append(done, r)
+		}
+	}
+	return done, rest
+}
+
+func TestCancelledHandBackCreatesItsDelivery(t *testing.T) {
+	f := newFakeTree(1)
+	f.nodes[path.Dir(webhook.Pending.Prefix(string(taskNumber(1))))] = 1
+	f.rename(1)
+	write(t.Context(), f, []*Report{{Instance: "w", Task: taskNumber(1)}})
+	if got := f.changes(1); !slices.Contains(got, "+delivery") || !slices.Contains(got, "+t1/status") {
+		t.Errorf("changes = %q", got)
+	}
+}
+
 func TestReports(t *testing.T) {
 	for _, tt := range reportTests {
 		t.Run(tt.name, func(t *testing.T) {
 			f := newFakeTree(tt.tasks)
-			var batch []*report
+			var batch []*Report
 			for i := 1; i <= tt.tasks; i++ {
 				batch = append(batch, doneReport(i))
 			}
 			if tt.prepare != nil {
 				tt.prepare(f, batch)
 			}
-			done, rest := reportWriter{f, zerolog.Nop()}.write(t.Context(), batch)
+			done, rest := write(t.Context(), f, batch)
 			if len(done) != tt.tasks-tt.rest || len(rest) != tt.rest || f.multis != tt.multis {
 				t.Errorf("%d done, %d left, by %d multis; want %d, %d, %d",
 					len(done), len(rest), f.multis, tt.tasks-tt.rest, tt.rest, tt.multis)
@@ -331,13 +357,10 @@ func TestReports(t *testing.T) {
 func TestReportIsTriedAgainUntilWritten(t *testing.T) {
 	f := newFakeTree(1)
 	f.faults = []fault{{coordinator.ErrNoServer, false}, {coordinator.ErrUnknownOutcome, false}, {coordinator.ErrUnknownOutcome, true}}
-	pending := []*report{doneReport(1)}
-	now := time.Now()
+	pending := []*Report{doneReport(1)}
 	for range f.faults {
-		var batch, done []*report
-		now = now.Add(time.Hour) // longer than any backoff
-		batch, _ = nextBatch(pending, now)
-		done, pending = reportWriter{f, zerolog.Nop()}.write(t.Context(), batch)
+		var done []*Report
+		done, pending = write(t.Context(), f, pending)
 		if len(done)+len(pending) != 1 {
 			t.Fatalf("%d done, %d pending", len(done), len(pending))
 		}
@@ -350,35 +373,9 @@ func TestReportIsTriedAgainUntilWritten(t *testing.T) {
 func TestSessionEndLeavesReportsForTheNext(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(coordinator.ErrSessionLost)
-	done, rest := reportWriter{newFakeTree(1), zerolog.Nop()}.write(ctx, []*report{doneReport(1)})
-	if len(done) != 0 || len(rest) != 1 || !rest[0].notBefore.IsZero() {
+	done, rest := write(ctx, newFakeTree(1), []*Report{doneReport(1)})
+	if len(done) != 0 || len(rest) != 1 || !errors.Is(rest[0].Err, coordinator.ErrSessionLost) {
 		t.Errorf("done %v, rest %v", done, rest)
-	}
-}
-
-func TestNextBatch(t *testing.T) {
-	var pending []*report
-	for i := range 2 * maxBatch {
-		pending = append(pending, doneReport(i))
-	}
-	pending[0].notBefore = at(1)
-	batch, rest := nextBatch(pending, at(0))
-	if len(batch) != maxBatch || batch[0] != pending[1] || len(rest) != maxBatch || rest[0] != pending[0] || rest[1] != pending[maxBatch+1] {
-		t.Errorf("batch of %d, rest of %d", len(batch), len(rest))
-	}
-	for _, r := range pending {
-		r.record.Stdout, r.encoded = make([]byte, 16<<10), nil
-	}
-	f := newFakeTree(2 * maxBatch)
-	for batches := 0; len(pending) > 0; batches++ {
-		batch, pending = nextBatch(pending, at(1))
-		var ops []coordinator.Op
-		for _, r := range batch {
-			ops = r.appendOps(ops)
-		}
-		if err := f.apply(ops); errors.Is(err, coordinator.ErrTooLarge) || len(batch) == 0 {
-			t.Fatalf("batch %d, of %d reports: %v", batches, len(batch), err)
-		}
 	}
 }
 
@@ -403,15 +400,15 @@ func TestHookIsCreatedExactlyOnce(t *testing.T) {
 	}
 	for _, tt := range tests {
 		f, r := newFakeTree(1), doneReport(1)
-		r.status, r.spec = tt.status, &task.Spec{Shell: "false", OnFailure: &task.Spec{Shell: "mail"}}
+		r.Status, r.Spec = tt.status, &task.Spec{Shell: "false", OnFailure: &task.Spec{Shell: "mail"}}
 		f.faults = tt.faults
-		for todo := []*report{r}; len(todo) > 0; {
-			_, todo = reportWriter{s: f}.write(t.Context(), todo)
+		for todo := []*Report{r}; len(todo) > 0; {
+			_, todo = write(t.Context(), f, todo)
 		}
 		if got := f.submitted; got != tt.hooks {
 			t.Errorf("%s: %d hooks, want %d", tt.name, got, tt.hooks)
 		}
-		if _, ended := f.nodes[task.StatusPath(r.task)]; ended != (tt.status != "") {
+		if _, ended := f.nodes[task.StatusPath(r.Task)]; ended != (tt.status != "") {
 			t.Errorf("%s: the task has ended: %v", tt.name, ended)
 		}
 	}
@@ -420,21 +417,17 @@ func TestHookIsCreatedExactlyOnce(t *testing.T) {
 // Reports with hooks are larger, so fewer of them fit in a batch.
 func TestReportsWithHooksFitIntoATransaction(t *testing.T) {
 	hook := &task.Spec{Shell: strings.Repeat("x", task.MaxHook-100)}
-	var pending []*report
-	for i := range 2 * maxBatch {
+	var pending []*Report
+	for i := range 300 {
 		r := doneReport(i + 1)
-		r.spec = &task.Spec{Shell: "true", OnSuccess: hook}
+		r.Spec = &task.Spec{Shell: "true", OnSuccess: hook}
 		pending = append(pending, r)
 	}
 	f := newFakeTree(len(pending))
-	for len(pending) > 0 {
-		var batch []*report
-		batch, pending = nextBatch(pending, time.Now())
-		if done, _ := (reportWriter{s: f}).write(t.Context(), batch); len(done) != len(batch) || f.multis > 10 {
-			t.Fatalf("%d of %d written with %d transactions", len(done), len(batch), f.multis)
-		}
+	if _, rest := write(t.Context(), f, pending); len(rest) > 0 || f.multis > 10 {
+		t.Fatalf("%d reports are left after %d transactions", len(rest), f.multis)
 	}
-	if f.submitted != 2*maxBatch {
-		t.Errorf("%d hooks, want %d", f.submitted, 2*maxBatch)
+	if f.submitted != len(pending) {
+		t.Errorf("%d hooks, want %d", f.submitted, len(pending))
 	}
 }
