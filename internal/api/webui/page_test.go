@@ -25,6 +25,8 @@ new MutationObserver(() => {
 	const text = $('.toast')?.textContent;
 	if (text && text !== messages.at(-1)) messages.push(text);
 }).observe(document, {subtree: true, childList: true, characterData: true});
+window.drawnHash = null; // The URL changes before the view does. The view is drawn before the timer fires.
+addEventListener('hashchange', event => setTimeout(() => drawnHash = new URL(event.newURL).hash));
 window.control = (name, within) => $$((within || ($('dialog[open]') ? 'dialog' : 'main')) + ' :is(a, button, input, select, textarea)')
 	.find(e => e.checkVisibility() && [textOf(e), e.ariaLabel, textOf(e.closest('label')?.querySelector('span'))].includes(name));
 `
@@ -119,11 +121,11 @@ func (p *tab) search(text string) {
 	p.press("Enter")
 }
 
-// hasInURL waits until the URL's fragment contains the texts.
+// hasInURL waits until the URL's fragment contains the texts, and its view is drawn.
 func (p *tab) hasInURL(texts ...string) {
 	p.t.Helper()
 	for _, text := range texts {
-		p.until("the URL contains "+text, `location.hash.includes(`+quote(text)+`)`)
+		p.until("the URL contains "+text, `drawnHash === location.hash && drawnHash.includes(`+quote(text)+`)`)
 	}
 }
 

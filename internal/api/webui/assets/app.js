@@ -92,7 +92,7 @@ function Shell({onSignOut}) {
   useEvent('mw-connection');
   useEvent('mw-section');
   const current = route(), main = useRef(), shownPath = useRef(current.path), {user} = session;
-  useEffect(() => {
+  useLayoutEffect(() => {
     addEventListener('keydown', onKey);
     return () => removeEventListener('keydown', onKey);
   }, []);

@@ -1,5 +1,5 @@
 // Keeps the data of a view up to date.
-import {useEffect, useState} from './html.js';
+import {useEffect, useLayoutEffect, useState} from './html.js';
 import {get} from './api.js';
 
 const requestTimeout = 15000;
@@ -71,7 +71,7 @@ export const useGet = (path, params, interval) => usePoll(path && path + JSON.st
 // useEvent renders a component again whenever the window receives the event.
 export function useEvent(name) {
   const [, setCount] = useState(0);
-  useEffect(() => {
+  useLayoutEffect(() => {
     const update = () => setCount(n => n + 1);
     addEventListener(name, update);
     return () => removeEventListener(name, update);

@@ -1,5 +1,5 @@
 // The list of tasks, arrays or workflows, with filters and bulk actions.
-import {html, useEffect, useState} from '../lib/html.js';
+import {html, useLayoutEffect, useState} from '../lib/html.js';
 import {get, owns, session} from '../lib/api.js';
 import {Card, Choice, Coverage, Filter, Header, Pager, Pending, Tabs} from '../lib/components.js';
 import {notify} from '../lib/dialogs.js';
@@ -32,7 +32,8 @@ export function Tasks({kind, params}) {
   filter.q ??= params.name;
   const poll = useGet('tasks/search', {...filter, cursor: params.cursor}), {data} = poll;
   const [selection, setSelection] = useState(new Set()), noun = (kind ?? 'task') + 's', isFiltered = filterNames.some(name => filter[name]);
-  useEffect(() => setSelection(new Set()), [JSON.stringify(filter)]);
+  // A deferred effect would also clear what the user has selected since the filter changed.
+  useLayoutEffect(() => setSelection(new Set()), [JSON.stringify(filter)]);
   const tally = n => data && (n ?? 0);
   return html`<>
     <${Header} title=${capitalize(noun)}>${isFiltered && html`<a href=${'#/' + noun}>Clear filters</a>`}<//>
