@@ -32,3 +32,8 @@ def anywhere(request):
 def queue():
     """The name of a queue that no worker serves yet."""
     return "q" + uuid.uuid4().hex[:8]
+
+
+@pytest.fixture
+def exact_calls(monkeypatch):
+    monkeypatch.setenv("MW_PYTHON_CALLS", "exact")

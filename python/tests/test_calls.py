@@ -54,7 +54,7 @@ def deliver(call, function):
     return mw.default_client().call(task(function).handler, call._request["run"]).result()
 
 
-def test_only_declared_classes_are_constructed(mw_inline):
+def test_only_declared_classes_are_constructed(mw_inline, exact_calls):
     @task
     def declared(value: list[Model]):
         return value
@@ -73,7 +73,7 @@ def test_only_declared_classes_are_constructed(mw_inline):
 
 
 @pytest.mark.filterwarnings("error:mwqueue")
-def test_imported_enums_and_safe_strings_need_no_declaration(mw_inline):
+def test_imported_enums_and_safe_strings_need_no_declaration(mw_inline, exact_calls):
     for value in Invoice.State.PAID, Invoice.Level.NONE, HTTPStatus.OK, SafeUUID.unknown, re.I | re.M, SafeString(""):
         ((key, item),) = tasks.echo.submit({value: value}).result().items()
         assert key == item == value and type(key) is type(item) is type(value)
@@ -97,14 +97,14 @@ def test_argument_in_the_json_form_of_its_annotation_warns(mw_inline):
     def show(day: date | None = None, bases: list[Base] | None = None, ids: set[int] | list[int] = ()):
         return day or bases
 
-    for name, value in ("day", "2026-01-02"), ("bases", [{"count": 1}]):
-        with pytest.warns(RuntimeWarning, match=f"{name!r} is not converted") as caught:
-            assert show.submit(**{name: value}).result() == value
+    for name, value, expected in ("day", "0001-01-01", date.min), ("bases", [{"count": 1}], [Base(1)]):
+        with pytest.warns(RuntimeWarning, match=f"{name!r} .* is converted") as caught:
+            assert show.submit(**{name: value}).result() == expected
         assert caught[0].filename == __file__
     show.submit(date.min, [Base(1)], [1])
 
 
-def test_values_that_cannot_arrive_intact_are_refused():
+def test_values_that_cannot_arrive_intact_are_refused(exact_calls):
     circular = []
     circular.append(circular)
     for value in circular, "\ud83d\ude00", UserDict(), iter([]), Base:

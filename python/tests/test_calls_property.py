@@ -4,19 +4,17 @@ import collections
 import dataclasses
 import datetime
 import types
+import warnings
 
 import call_shapes as shapes
 import numpy
 import pydantic
-import pytest
 from hypothesis import HealthCheck, given, seed, settings
 from hypothesis import strategies as st
 from hypothesis.extra import numpy as numpy_st
 from support import PATIENCE
 
 import mwqueue as mw
-
-pytestmark = pytest.mark.filterwarnings("ignore:mwqueue.*is not converted")
 
 NAMES = st.sampled_from(["a", "b", "c", "self", "args", "value", "type", "$mwqueue", "$has_results", "$result_of", "1"])
 ZONES = st.sampled_from([None, datetime.UTC, shapes.PARIS, datetime.timezone(datetime.timedelta(hours=1), "CET")])
@@ -124,10 +122,22 @@ def check_calls(examples, **options):
     assert outcomes[True] > examples / 10
 
 
-def test_inline(mw_inline):
+def test_default_mode_changes_a_value_only_with_a_warning(mw_inline):
+    @seed(60)
+    @settings(SETTINGS, max_examples=300)
+    @given(st.sampled_from(shapes.ECHOES), VALUES)
+    def values(echo, value):
+        with warnings.catch_warnings(record=True, action="always") as caught:
+            result = echo.submit(value).result()
+        assert describe(result) == describe(value) or any("is converted to" in str(w.message) for w in caught)
+
+    values()
+
+
+def test_inline(mw_inline, exact_calls):
     check_calls(200)
 
 
-def test_on_a_cluster(mw_worker, queue):
+def test_on_a_cluster(exact_calls, mw_worker, queue):
     mw_worker("call_shapes", "-q", queue, "-c1")
     check_calls(100, queue=queue)

@@ -10,6 +10,7 @@ from typing import Any
 
 from ._classes import Classes, declared_by
 from ._codec import decode, wire_bytes
+from ._conversions import to_annotated
 from ._errors import RemoteTraceback, ResultError, TaskCancelled, TaskError, TaskFailed, TaskTimedOut
 from ._results import needs_restoring, restore_result
 
@@ -66,7 +67,7 @@ def decode_result(task_id: str, data: bytes, hint: Any, classes: Classes | None 
         if not needs_restoring(result):
             return decode(result, hint)
         if classes is None:
-            return decode(restore_result(result, declared_by([hint])), hint)
-        return restore_result(result, classes)
+            return decode(restore_result(result, declared_by([hint]), hint), hint)
+        return to_annotated(restore_result(result, classes, hint), hint, "a result")
     except Exception as error:  # The application's codecs can raise anything.
         raise ResultError(f"cannot decode the result of {task_id}, {data[:80]!r}: {error}") from error

@@ -8,8 +8,9 @@ from typing import Any
 
 from ._classes import Classes
 from ._codec import encode
+from ._conversions import allow_json_form
 from ._envelope import ENVELOPE, GUARD, TAGGED, VERSION, check_version, has_tagged_items, is_tagged
-from ._tags import Restorer, Tagged, Tagger
+from ._tags import Restorer, Tagged, Tagger, UndeclaredClass
 
 # A result format is a list of these words. Without any, tags are omitted if the return annotation implies them.
 PLAIN = "plain"  # The reader is not this package.
@@ -50,11 +51,15 @@ def needs_restoring(result: Any) -> bool:
     return is_tagged(result) or has_tagged_items(result)
 
 
-def restore_result(result: Any, classes: Classes) -> Any:
+def restore_result(result: Any, classes: Classes, hint: Any) -> Any:
     """Return the value of a parsed result. Plain JSON is returned unchanged."""
     if has_tagged_items(result):
-        return [restore_result(item, classes) for item in result]
+        return [restore_result(item, classes, hint) for item in result]
     if not is_tagged(result):
         return result
     check_version(result[TAGGED])
-    return Restorer(classes).join(result["value"], result["type"])
+    try:
+        return Restorer(classes).join(result["value"], result["type"])
+    except UndeclaredClass as error:
+        allow_json_form(error, hint)
+        return result["value"]

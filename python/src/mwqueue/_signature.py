@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import functools
 import inspect
-import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from inspect import Parameter
@@ -14,22 +13,19 @@ from typing import Any
 
 from ._classes import Classes, annotations_of, declared_by
 from ._codec import accepts_object, decode, needs_conversion, wire_bytes
+from ._conversions import call_mode, through_json, to_annotated
 from ._envelope import ENVELOPE, FAN_OUT, GUARD, RESULT_OF, VERSION, check_version, envelope_of, is_tagged
 from ._errors import IncompatibleCall
 from ._http import Document
 from ._job import Job, current_job
 from ._results import PLAIN, encode_result, needs_restoring, restore_result
-from ._tags import Restorer, Tagger
-from ._warnings import warn
+from ._tags import Restorer, Tagged, Tagger
 
 Arguments = tuple[Sequence[Any], Mapping[str, Any]]
 Placeholder = Callable[[str, object], Any]
 """Given a field's name and an object in it, returns the JSON for a step's output, and None for other objects."""
 
 _VARIADIC = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
-
-_PLAIN_CALLS = "MW_PYTHON_PLAIN_CALLS"
-"""The variable that omits the envelope, for programs that rely on the conversions of mwqueue 1.1."""
 
 
 def _signature_of(function: Callable[..., Any], **options: Any) -> inspect.Signature:
@@ -87,17 +83,15 @@ class Signature:
     ) -> Document:
         """Return the payload of a call. Raises `TypeError` if the call could not arrive as it was made."""
         try:
-            if placeholder is None and os.environ.get(_PLAIN_CALLS) == "1":
+            if placeholder is None and call_mode() == "plain":
                 return self._signature.bind(*args, **kwargs).arguments
             fields, envelope, needs_guard = self._bind(args, kwargs, keyed)
             for name, value in fields.items():
                 tagger = Tagger(self.classes, functools.partial(placeholder, name) if placeholder else None)
-                fields[name], tag = tagged = tagger.split(value)
+                (fields[name], tag), needs_tag = self._split_field(name, value, tagger)
                 if tag:
                     envelope.setdefault("types", {})[name] = tag
-                if tagger.needs_tags or not tagger.is_implied(tagged, self.field_hint(name)):
-                    needs_guard = True
-                    self._warn_unconverted(name, value)
+                needs_guard |= needs_tag
         except TypeError as error:
             raise TypeError(f"{self._function.__qualname__}(): {error}") from None
         except RecursionError:
@@ -105,13 +99,21 @@ class Signature:
         fields[ENVELOPE] = envelope
         return fields | GUARD if needs_guard else fields
 
-    def _warn_unconverted(self, name: str, value: object) -> None:
-        """Programs for mwqueue 1.1 can rely on its conversion of such a value."""
-        if needs_conversion(value, self.field_hint(name)):
-            warn(
-                f"{self._function.__qualname__}(): the argument {name!r} is not converted to "
-                f"{inspect.formatannotation(self.hints[name])}; pass that type, or correct the annotation"
-            )
+    def _split_field(self, name: str, value: object, tagger: Tagger) -> tuple[Tagged, bool]:
+        """Return a field's JSON and tag, and whether mwqueue 1.1 would read a different value."""
+        hint = self.field_hint(name)
+        try:
+            tagged = tagger.split(value)
+        except TypeError as error:
+            tagged = tagger.split(through_json(value, hint, error))
+        else:
+            if not tagger.needs_tags and tagger.is_implied(tagged, hint):
+                return tagged, False
+            converted = to_annotated(value, hint, f"the argument {name!r} of {self._function.__qualname__}()")
+            if converted is value:
+                return tagged, True
+            tagged = tagger.split(converted)
+        return tagged, tagger.needs_tags or not tagger.is_implied(tagged, hint)
 
     def _bind(self, args: Sequence[Any], kwargs: Mapping[str, Any], keyed: bool) -> tuple[Document, Document, bool]:
         """Return the fields, the envelope, and whether mwqueue 1.1 would make a different call."""
@@ -171,16 +173,16 @@ class Signature:
         }
 
     def _restore_field(self, name: str, tag: Any, job: Job) -> Any:
-        outputs = _Outputs(job, self.classes)
-        value = Restorer(self.classes, outputs.resolve).join(job.payload[name], tag)
         hint = self.field_hint(name)
+        outputs = _Outputs(job, self.classes, hint)
+        value = Restorer(self.classes, outputs.resolve).join(job.payload[name], tag)
         return (
             decode(value, hint) if outputs.has_plain or (outputs.has_any and needs_conversion(value, hint)) else value
         )
 
     def _from_item(self, item: Any) -> Arguments:
         """An item is the first argument, unless the signature shows that its fields are the arguments."""
-        value = restore_result(item, self.classes) if is_tagged(item) else item
+        value = restore_result(item, self.classes, self.first_hint) if is_tagged(item) else item
         if type(value) is dict and self.unpacks(value):
             return self._from_fields(value)
         is_ready = is_tagged(item) and not needs_conversion(value, self.first_hint)
@@ -253,8 +255,8 @@ class Signature:
 class _Outputs:
     """Replaces placeholders with the results of a job's dependencies."""
 
-    def __init__(self, job: Job, classes: Classes) -> None:
-        self._job, self._classes = job, classes
+    def __init__(self, job: Job, classes: Classes, hint: Any = Any) -> None:
+        self._job, self._classes, self._hint = job, classes, hint
         self.has_any = False
         self.has_plain = False  # whether a result had no tags, and so depends on annotations
 
@@ -268,7 +270,7 @@ class _Outputs:
     def _restore(self, result: Any) -> Any:
         self.has_any = True
         self.has_plain |= not needs_restoring(result)
-        return restore_result(result, self._classes)
+        return restore_result(result, self._classes, self._hint)
 
     def fill(self, value: Any) -> Any:
         if isinstance(value, list):

@@ -62,6 +62,10 @@ _NUMPY_TYPES = re.compile(r"[?bhilqBHILQefdFDSU]|[<>][mM]8(\[\w+\])?")
 _SURROGATE_PAIR = re.compile("[\ud800-\udbff][\udc00-\udfff]")
 
 
+class UndeclaredClass(TypeError):
+    """The receiver of a value cannot construct its class."""
+
+
 class Tagger:
     """Splits values into plain JSON and tags. It raises `TypeError` for a value that could not be restored.
 
@@ -212,7 +216,7 @@ def _is_imported(name: str, value: Any) -> bool:
 
 
 def _undeclared(name: str) -> TypeError:
-    return TypeError(
+    return UndeclaredClass(
         f"the class {name} is not declared; add it to the task's annotations, or call mwqueue.register_type"
     )
 
@@ -277,7 +281,7 @@ class Restorer:
             case ["result"] if self._placeholder:
                 return self._placeholder(plain)
             case ["unsupported", message]:
-                raise TypeError(message)
+                raise UndeclaredClass(message)
         raise ValueError(f"unknown type tag {tag!r:.80}; upgrade mwqueue")
 
     def _items(self, items: list[Any], tags: list[Any]) -> list[Any]:

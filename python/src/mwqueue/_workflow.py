@@ -13,6 +13,7 @@ from ._backend import Backend
 from ._classes import undeclared_in
 from ._client import Client, Command, command_request, default_client, text_decoder
 from ._codec import ResultOf, unsupported
+from ._conversions import allow_json_form
 from ._envelope import ENVELOPE, FAN_OUT, RESULT_OF
 from ._handle import Decoder, Handle
 from ._http import Document
@@ -143,7 +144,8 @@ class Workflow:
                 words = words | {EXACT}
             elif ITEMS not in words or not reader.unpacks({}):
                 remedy = "annotate the parameter that receives it, or call mwqueue.register_type"
-                raise TypeError(f"the output of step {step!r} contains the class {missing[0]}; {remedy}")
+                error = TypeError(f"the output of step {step!r} contains the class {missing[0]}; {remedy}")
+                allow_json_form(error, hint)
         self._set_format(step, (self._formats.get(step, set()) | words) - {PLAIN})
 
     def _set_format(self, step: str, words: set[str]) -> None:
