@@ -1,0 +1,26 @@
+// Package testbed runs mw on several simulated hosts, as in production. It needs Linux and root, and
+// only interop tests may use it.
+//
+//	bed := testbed.New(t, testbed.Config{})
+//	h1 := bed.AddHost("h1")
+//	server := h1.Start("mw server")
+//	h1.Await("mw zk ls /")
+//	h1.Silence()
+//
+// # Hosts
+//
+// A host has its own network, mount, PID, IPC and UTS namespaces. Its root file system is a
+// copy-on-write view of the real one, with empty /home, /root, /run, /srv, /tmp and /var/lib
+// directories. Hosts share no writable file, and have no cgroup file system. Each host has the mw
+// binary in /usr/local/bin, the accounts alice and bob, and the system account mw.
+//
+// # Network
+//
+// The hosts are connected to a switch that has no uplink, and resolve each other's names. Each host's
+// firewall drops connections to all ports except [Config.Ports].
+//
+// # Cleanup
+//
+// The disks are in memory, and the namespaces have no names. Everything disappears when the test ends,
+// even if the test process is killed. Any number of beds can run concurrently.
+package testbed
