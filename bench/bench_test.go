@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func TestQueueMeasuresEverything(t *testing.T) {
+func TestLongQueueMeasuresEverything(t *testing.T) {
 	if testing.Short() {
 		t.Skip("two seconds of starting processes")
 	}

@@ -106,7 +106,7 @@ func TestMasterSurvivesRestartOfTheServer(t *testing.T) {
 }
 
 // A cold master takes over 100,000 waiting and 10,000 finished tasks.
-func TestTakeoverOfALongQueue(t *testing.T) {
+func TestLongTakeoverOfALongQueue(t *testing.T) {
 	if testing.Short() {
 		t.Skip("filling the queue is slow")
 	}

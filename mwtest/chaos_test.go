@@ -22,17 +22,17 @@ import (
 )
 
 var (
-	chaosRuns  = flag.Int("chaos.runs", 3, "number of TestChaos runs")
-	chaosSeed  = flag.Uint64("chaos.seed", 0, "seed of the first TestChaos run; 0 picks a random seed")
-	chaosTasks = flag.Int("chaos.tasks", 300, "number of tasks per TestChaos run")
+	chaosRuns  = flag.Int("chaos.runs", 3, "number of TestLongChaos runs")
+	chaosSeed  = flag.Uint64("chaos.seed", 0, "seed of the first TestLongChaos run; 0 picks a random seed")
+	chaosTasks = flag.Int("chaos.tasks", 300, "number of tasks per TestLongChaos run")
 
-	chaosMembers = flag.Int("chaos.members", 0, "number of servers in TestChaos; 0 alternates between one and three")
+	chaosMembers = flag.Int("chaos.members", 0, "number of servers in TestLongChaos; 0 alternates between one and three")
 )
 
 // While tasks run, random processes are repeatedly killed with SIGKILL or paused until their
 // sessions expire, and random workers break. No task may be lost, be recorded twice or run in two places concurrently, and
 // every final state must be correct.
-func TestChaos(t *testing.T) {
+func TestLongChaos(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes half a minute; not tested: the queue under kill -9 of everything")
 	}
@@ -55,7 +55,7 @@ func topLevelName(t *testing.T) string {
 	return name
 }
 
-// A chaos is one run of TestChaos: a cluster, a client and a fault injector.
+// A chaos is one run of TestLongChaos: a cluster, a client and a fault injector.
 type chaos struct {
 	t       *testing.T
 	rng     *rand.Rand // used only by the fault injector

@@ -129,7 +129,7 @@ func (tm *haCluster) workerNamedIn(path string) *mwtest.Process {
 
 // A master that was paused until its session expired must step down when it resumes, without
 // disturbing the new active master.
-func TestPausedMasterStandsByWhenItWakes(t *testing.T) {
+func TestLongPausedMasterStandsByWhenItWakes(t *testing.T) {
 	tm := startHACluster(t, mwtest.Config{}, 1)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()

@@ -17,7 +17,7 @@ import (
 
 // With 100,000 waiting tasks, the master's memory stays bounded, a failover is fast, and "mw ps"
 // responds quickly.
-func TestLargeBacklog(t *testing.T) {
+func TestLongLargeBacklog(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes half a minute; not tested: 100,000 waiting tasks")
 	}

@@ -11,11 +11,11 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-var scaleSettings = flag.Int("scale.settings", 30, "number of schedules, queues and limits in TestManySettings; a baseline run adds a tenth as many")
+var scaleSettings = flag.Int("scale.settings", 30, "number of schedules, queues and limits in TestLongManySettings; a baseline run adds a tenth as many")
 
-// TestManySettings adds schedules, queues and limits one by one, and checks that the master applies the
+// TestLongManySettings adds schedules, queues and limits one by one, and checks that the master applies the
 // last limit. With -v it prints the median CPU time of the master.
-func TestManySettings(t *testing.T) {
+func TestLongManySettings(t *testing.T) {
 	sizes := []int{*scaleSettings / 10, *scaleSettings}
 	results := scaleResults{unit: "settings of each kind"}
 	for round := range *scaleRounds {

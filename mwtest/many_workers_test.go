@@ -30,10 +30,10 @@ import (
 )
 
 var (
-	scaleWorkers = flag.String("scale.workers", "12", "comma-separated numbers of workers in TestManyWorkers; a baseline run uses two")
-	scaleRounds  = flag.Int("scale.rounds", 1, "number of rounds in TestManyWorkers and TestManySettings, which print the medians")
-	scaleIdle    = flag.Duration("scale.idle", 0, "how long TestManyWorkers measures the CPU time of each idle cluster")
-	scaleTasks   = flag.Int("scale.tasks", 500, "number of tasks that TestManyWorkers measures")
+	scaleWorkers = flag.String("scale.workers", "12", "comma-separated numbers of workers in TestLongManyWorkers; a baseline run uses two")
+	scaleRounds  = flag.Int("scale.rounds", 1, "number of rounds in TestLongManyWorkers and TestLongManySettings, which print the medians")
+	scaleIdle    = flag.Duration("scale.idle", 0, "how long TestLongManyWorkers measures the CPU time of each idle cluster")
+	scaleTasks   = flag.Int("scale.tasks", 500, "number of tasks that TestLongManyWorkers measures")
 	scaleNetns   = flag.Bool("scale.netns", false, "run each worker in its own process and network namespace, with /bin/true as the task; requires root and ip")
 )
 
@@ -90,10 +90,10 @@ func choosePortOnConnect(_, _ string, c syscall.RawConn) (err error) {
 	return errors.Join(failed, err)
 }
 
-// TestManyWorkers runs the same load on two workers and on many workers. Under that load it kills the
+// TestLongManyWorkers runs the same load on two workers and on many workers. Under that load it kills the
 // master, and then half of the workers. All tasks must finish, and no live worker may be declared dead.
 // With -v it prints the medians of throughput, CPU time, memory and recovery times.
-func TestManyWorkers(t *testing.T) {
+func TestLongManyWorkers(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir()) // killed workers leave their sockets in TMPDIR
 	sizes := []int{2}
 	for size := range strings.SplitSeq(*scaleWorkers, ",") {
@@ -121,7 +121,7 @@ func TestManyWorkers(t *testing.T) {
 	t.Logf("medians of %d rounds with %d tasks:\n%s", *scaleRounds, *scaleTasks, results.table(sizes))
 }
 
-// A scaleCluster is the cluster of one run of TestManyWorkers.
+// A scaleCluster is the cluster of one run of TestLongManyWorkers.
 type scaleCluster struct {
 	*haCluster
 	hosts  []workerHost

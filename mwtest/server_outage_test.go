@@ -13,7 +13,7 @@ import (
 
 // Running tasks are not interrupted by a server outage, even if the outage lasts longer than a
 // normal restart.
-func TestServerOutageIsNotWorkerDeath(t *testing.T) {
+func TestLongServerOutageIsNotWorkerDeath(t *testing.T) {
 	for _, tt := range []struct {
 		name         string
 		members      int

@@ -10,7 +10,7 @@ import (
 // A writer that acquires a sync.RWMutex waits for readers that were preempted, or that the previous writer
 // has blocked. On an overloaded server, those readers run only after every other runnable goroutine, so each
 // exclusive acquisition can take 100 ms or more. The number of acquisitions must therefore not grow with the
-// number of connections or commands. See TestManyWorkers in package mwtest.
+// number of connections or commands. See TestLongManyWorkers in package mwtest.
 
 // longLockWait is the wait for replica.mu after which the apply thread applies the rest of its batch
 // without releasing the lock. Applying the largest batch takes about as long.

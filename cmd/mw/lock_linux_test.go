@@ -167,7 +167,7 @@ func (l *lockTest) next() {
 	}
 }
 
-func TestTwoNeverRunUnderALock(t *testing.T) {
+func TestLongTwoNeverRunUnderALock(t *testing.T) {
 	if testing.Short() {
 		t.Skip("not tested: takes 15 s; -short was asked for")
 	}

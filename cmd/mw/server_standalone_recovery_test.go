@@ -13,7 +13,7 @@ import (
 // When a write is acknowledged, it is in the logs of a majority, but no member has recorded it as
 // committed yet. If a member is killed at that point, the write must survive both a backup of that
 // member and the member's conversion to a standalone server.
-func TestKilledMembersKeepTheLastAcknowledgedWrite(t *testing.T) {
+func TestLongKilledMembersKeepTheLastAcknowledgedWrite(t *testing.T) {
 	t.Parallel()
 	two := []int{1, 2}
 	e := newEditedMembers(t, false)

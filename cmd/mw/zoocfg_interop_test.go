@@ -235,7 +235,7 @@ func (s *zooCfgServer) serves(t *testing.T) bool {
 	}
 }
 
-func TestRealisticZooCfgsStart(t *testing.T) {
+func TestLongRealisticZooCfgsStart(t *testing.T) {
 	for _, tt := range zooCfgs {
 		t.Run(tt.name, func(t *testing.T) {
 			file, addr := writeZooCfg(t, tt.text, tt.myid)

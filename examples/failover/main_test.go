@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 // sessionTimeout is short, but long enough not to expire on a busy machine.
 const sessionTimeout = 1500 * time.Millisecond
 
-func TestNeverTwoAreActive(t *testing.T) {
+func TestLongNeverTwoAreActive(t *testing.T) {
 	if testing.Short() {
 		t.Skip("not tested: takes 30 s; -short was asked for")
 	}
@@ -63,7 +63,7 @@ func neverTwo(t *testing.T, servers string, rounds int) {
 
 // Without fencing, two nodes become active when a controller is killed and its service keeps
 // running. The demo must detect that.
-func TestTwoAreActiveWithoutFencing(t *testing.T) {
+func TestLongTwoAreActiveWithoutFencing(t *testing.T) {
 	h := toyHooks
 	h.fence = "true"
 	var out lockedBuffer

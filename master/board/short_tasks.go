@@ -12,7 +12,7 @@ import (
 // Very short tasks are assigned in batches: they fill the free slots of one worker before the next
 // worker gets any. Delivering and reporting a batch costs about as much as a single task, and that
 // cost far exceeds the work of such a task. An idle worker gets several tasks per slot if it can finish
-// them within maxShortDuration. See TestManyWorkers in package mwtest.
+// them within maxShortDuration. See TestLongManyWorkers in package mwtest.
 //
 // Only handler tasks are batched, because one class holds commands of all kinds.
 const (

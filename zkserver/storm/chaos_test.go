@@ -22,8 +22,8 @@ var (
 	keep            = flag.String("storm.keep", "", "save histories and server logs in this directory")
 )
 
-// TestStorm checks that an ensemble keeps its consistency guarantees under random faults.
-func TestStorm(t *testing.T) {
+// TestLongStorm checks that an ensemble keeps its consistency guarantees under random faults.
+func TestLongStorm(t *testing.T) {
 	if testing.Short() {
 		t.Skip("not in short mode: real processes, and a client library that races")
 	}
@@ -31,7 +31,7 @@ func TestStorm(t *testing.T) {
 	runChaos(t, mwServer{}, *faults, *python)
 }
 
-// TestInteropStormWithKazoo is like TestStorm, but also installs and runs Python clients.
+// TestInteropStormWithKazoo is like TestLongStorm, but also installs and runs Python clients.
 func TestInteropStormWithKazoo(t *testing.T) {
 	reference.Interop(t)
 	runChaos(t, mwServer{}, *faults/2, true)

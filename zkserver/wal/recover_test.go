@@ -112,7 +112,7 @@ func TestLongDamageNeverLosesSyncedEntries(t *testing.T) {
 // Without a watermark, corruption can look like an incomplete last write, so recovery may drop
 // record groups. It must never drop a group that precedes the corruption. If a valid group follows
 // the corruption, it must not drop any group.
-func TestDamageWithoutWatermarkCutsOnlyTheTail(t *testing.T) {
+func TestLongDamageWithoutWatermarkCutsOnlyTheTail(t *testing.T) {
 	disk := waltest.New(1)
 	o := tinyOptions(disk)
 	o.WatermarkEvery = 1 << 40

@@ -14,7 +14,7 @@ import (
 	"testing"
 )
 
-func TestDownloadsHaveLengthsAndResume(t *testing.T) {
+func TestLongDownloadsHaveLengthsAndResume(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	one := f.run("alice", `{"run": "seq 9000 | tee file; seq 2000 > $MW_RESULT"}`).Short()

@@ -36,7 +36,7 @@ func newS3Fixture(t *testing.T) (*fixture, *s3test.Server) {
 	return f, bucket
 }
 
-func TestReadOnlyCredentialsGoThroughMaster(t *testing.T) {
+func TestLongReadOnlyCredentialsGoThroughMaster(t *testing.T) {
 	f, bucket := newS3Fixture(t)
 	var denied atomic.Int32
 	bucket.Inject(func(r s3test.Request) s3test.Fault {
@@ -60,7 +60,7 @@ func TestReadOnlyCredentialsGoThroughMaster(t *testing.T) {
 	}
 }
 
-func TestRangeRequestReadsOnlyItsRangeFromS3(t *testing.T) {
+func TestLongRangeRequestReadsOnlyItsRangeFromS3(t *testing.T) {
 	f, bucket := newS3Fixture(t)
 	id := f.run("alice", `{"run":"seq 100000 | tee numbers"}`)
 	var requested atomic.Value

@@ -52,7 +52,7 @@ func TestUnsupportedVersionsAreRefused(t *testing.T) {
 	}
 }
 
-func TestGarbageEndsTheConnection(t *testing.T) {
+func TestLongGarbageEndsTheConnection(t *testing.T) {
 	p := start(t, nil)
 	good := hello(4, 4, 2, 1, 2)
 	for _, b := range [][]byte{
