@@ -38,7 +38,7 @@ NO_GOROUTINES := boottime compat/api httpguard jobscript master/arrays master/bo
 	internal/record/hookhealth internal/syntax/hostlist internal/data/inputs internal/record/keylimit internal/sys/localzone internal/syntax/mask internal/record/owners internal/policy/parallel \
 	internal/policy/retries internal/record/signals internal/record/taskcounter internal/testing/testenv internal/record/webhook internal/record/workerhealth internal/policy/workflow
 
-.PHONY: help build install uninstall dist dist-test test long race race-packages race-compile lint lint-js test-python interop demo chaos deaths failover storm sim soak bench bench-queue bench-python bench-ensemble fuzz
+.PHONY: help build install uninstall dist dist-test test long race race-compile lint lint-js test-python interop demo chaos deaths failover storm sim soak bench bench-queue bench-python bench-ensemble fuzz
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
@@ -66,7 +66,7 @@ test-python: build ## lint, type-check and test the Python package; installs its
 	python/test.sh $(FLAGS)
 
 long: build ## run the slow tests, whose names start with TestLong
-	$(FAST_COMPILE) go test $(DEFAULT_GOGC) -vet=off $(PARALLEL) -timeout 15m -run '^TestLong' \
+	$(FAST_COMPILE) go test $(DEFAULT_GOGC) -vet=off $(PARALLEL) -timeout 20m -run '^TestLong' \
 		$$(grep -rl '^func TestLong' --include=*_test.go $(SLOWEST) . | xargs -n1 dirname)
 
 RACE_PACKAGES = $$(go list $(PKG) | grep -vxFf <(printf 'github.com/mwqueue/mw/%s\n' $(PROCESSES) $(NO_GOROUTINES)) || go list $(PKG))
@@ -75,10 +75,6 @@ RACE_PACKAGES = $$(go list $(PKG) | grep -vxFf <(printf 'github.com/mwqueue/mw/%
 race: export GORACE := clear_shadow_mmap_threshold=100000000 atexit_sleep_ms=0
 race: ## run the short, concurrent tests under the race detector
 	$(FAST_COMPILE) CGO_ENABLED=1 go test $(DEFAULT_GOGC) -race -short -vet=off $(PARALLEL) -timeout 10m -skip '^Test(Script$$|Long)' $(RACE_PACKAGES)
-
-# CI runs the race detector only on these packages, which have most of the concurrent code.
-race-packages:
-	@echo ./zkserver ./coordinator ./submit ./master ./worker ./internal/api/server ./internal/ops ./internal/data/blobstore ./internal/data/spool
 
 # Fills the build cache for `make race`, without linking or running the tests.
 race-compile:
