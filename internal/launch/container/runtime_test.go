@@ -1,7 +1,9 @@
 package container
 
 import (
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -22,5 +24,38 @@ func TestArguments(t *testing.T) {
 func TestDockerIsRefusedForOtherUsers(t *testing.T) {
 	if _, err := Find(Docker, []string{"/mw"}, true, ""); err == nil || !strings.Contains(err.Error(), "--run-as") && !strings.Contains(err.Error(), "Linux") {
 		t.Errorf("got %v, want a refusal", err)
+	}
+}
+
+func TestLimitsNeedACgroup(t *testing.T) {
+	tests := []struct {
+		runtime      string
+		host         host
+		cpus, memory bool
+	}{
+		{Docker, host{uid: 1000, cpus: 2}, true, true},
+		{Podman, host{cpus: 2}, true, true},
+		{Podman, host{uid: 1000, cpus: 2, session: true}, false, true},
+		{Podman, host{uid: 1000, cpus: 2}, false, false},
+		{Apptainer, host{cpus: 2}, false, false},
+	}
+	for _, tt := range tests {
+		r := Runtime{Name: tt.runtime, init: []string{"/mw"}}
+		args, err := r.arguments(&Options{CPUs: 8, Memory: 1}, tt.host, "c", "/c")
+		line := strings.Join(args, " ")
+		if err != nil || strings.Contains(line, "--cpus 2") != tt.cpus || strings.Contains(line, "--memory") != tt.memory {
+			t.Errorf("%+v: got %s, %v", tt, line, err)
+		}
+	}
+}
+
+func TestOtherAccountsGetNoClientSettings(t *testing.T) {
+	t.Setenv("DOCKER_CONFIG", "/private")
+	t.Setenv("UNRELATED", "1")
+	for _, as := range []*syscall.Credential{nil, {Uid: 12345}} {
+		env := clientEnv(&Options{As: as})
+		if slices.Contains(env, "DOCKER_CONFIG=/private") != (as == nil) || slices.Contains(env, "UNRELATED=1") {
+			t.Errorf("the client of account %v has the wrong variables", as)
+		}
 	}
 }
