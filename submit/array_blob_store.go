@@ -80,7 +80,7 @@ func (s *storedElements) read(ctx context.Context, stored blobstore.Element, rea
 // takes the elements that they lack from the blob store.
 func (a *Array) fetchElements(ctx context.Context, some []array.Range, query string, read func(e Element, stdout, stderr io.Reader) error) (missing []array.Range, err error) {
 	if len(some) == 0 {
-		return a.fetchFromWorkers(ctx, some, query, read)
+		return nil, a.fetchFromWorkers(ctx, some, query, read)
 	}
 	store, left := &storedElements{a: a, last: some[len(some)-1].Last}, slices.Clone(some)
 	advance := func(n int) {
@@ -105,7 +105,7 @@ func (a *Array) fetchElements(ctx context.Context, some []array.Range, query str
 	}
 	isStoreAway := sync.OnceValue(func() bool { return a.c.blobs.HasStore(ctx) && a.c.blobs.ProbeRead(ctx, spoolCheckTime) != nil })
 	var callbackErr error
-	_, err = a.fetchFromWorkers(ctx, some, query, func(e Element, stdout, stderr io.Reader) error {
+	err = a.fetchFromWorkers(ctx, some, query, func(e Element, stdout, stderr io.Reader) error {
 		if callbackErr = fillBefore(e.Position); callbackErr != nil {
 			return callbackErr
 		}

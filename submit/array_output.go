@@ -53,17 +53,17 @@ func (a *Array) Records(ctx context.Context, some []array.Range, read func(Eleme
 
 // fetchFromWorkers is like fetchElements, but does not use the blob store. The query parameter is
 // appended to the request path.
-func (a *Array) fetchFromWorkers(ctx context.Context, some []array.Range, query string, read func(e Element, stdout, stderr io.Reader) error) (missing []array.Range, err error) {
-	sources, err := a.outputSources(ctx)
+func (a *Array) fetchFromWorkers(ctx context.Context, some []array.Range, query string, read func(e Element, stdout, stderr io.Reader) error) error {
+	directories, err := a.outputDirectories(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("submit: outputs of %s: %w", a.id, err)
+		return fmt.Errorf("submit: outputs of %s: %w", a.id, err)
 	}
 	n, ok := a.id.Seq()
 	if !ok {
-		return nil, fmt.Errorf("submit: outputs of %s: %w", a.id, ErrNoTask)
+		return fmt.Errorf("submit: outputs of %s: %w", a.id, ErrNoTask)
 	}
 	var failed []error
-	for len(some) > 0 {
+	for len(some) > 0 && ctx.Err() == nil {
 		together := 1
 		for together < len(some) && some[together].First-some[together-1].Last <= maxRangeGap {
 			together++
@@ -71,32 +71,20 @@ func (a *Array) fetchFromWorkers(ctx context.Context, some []array.Range, query 
 		wanted := some[:together]
 		some = some[together:]
 		all := array.Unit{Task: n, Range: array.Range{First: wanted[0].First, Last: wanted[together-1].Last}}
-		streams, err := a.openStreams(ctx, sources, output.ElementsPath(all)+query)
-		if err != nil {
-			failed = append(failed, err)
-		}
-		remote, err := a.remoteFailures(ctx, all.Range, query == "", false)
-		streams, failed = append(streams, remote...), append(failed, err)
+		streams, openErr := a.openStreams(ctx, directories, output.ElementsPath(all)+query)
+		remote, remoteErr := a.remoteFailures(ctx, all.Range, query == "", false)
+		streams = append(streams, remote...)
 		for _, s := range streams {
 			s.recordsOnly = query != ""
 			s.advance()
 		}
-		got, err := mergeStreams(streams, wanted, read)
-		missing = append(missing, subtractRanges(wanted, got)...)
-		for _, s := range streams {
-			s.body.Close()
-			if s.err != nil {
-				failed = append(failed, fmt.Errorf("submit: outputs of %s: worker at %s: %w", a.id, s.at, s.err))
-			}
-		}
+		err := mergeStreams(streams, wanted, read)
+		failed = append(failed, openErr, remoteErr, a.closeStreams(streams))
 		if err != nil {
-			return nil, err
-		}
-		if ctx.Err() != nil {
-			return nil, context.Cause(ctx)
+			return err
 		}
 	}
-	return missing, errors.Join(failed...)
+	return errors.Join(failed...)
 }
 
 // subtractRanges returns the elements that are in the first list of ranges but not in the second.
@@ -130,15 +118,15 @@ func (e Element) isAfter(other Element) bool {
 }
 
 // mergeStreams merges the workers' sorted streams and calls the "read" callback for each element in
-// the wanted ranges. It returns the elements that it found. A reassigned element can occur in
+// the wanted ranges. A reassigned element can occur in
 // several streams; only its latest attempt is used.
-func mergeStreams(streams []*elementStream, wanted []array.Range, read func(Element, io.Reader, io.Reader) error) (got []array.Range, err error) {
+func mergeStreams(streams []*elementStream, wanted []array.Range, read func(Element, io.Reader, io.Reader) error) error {
 	for last := wanted[0].First - 1; ; {
 		for len(wanted) > 0 && last >= wanted[0].Last {
 			wanted = wanted[1:]
 		}
 		if len(wanted) == 0 {
-			return got, nil
+			return nil
 		}
 		last = max(last, wanted[0].First-1)
 		var first *elementStream
@@ -151,16 +139,15 @@ func mergeStreams(streams []*elementStream, wanted []array.Range, read func(Elem
 			}
 		}
 		if first == nil {
-			return got, nil
+			return nil
 		}
 		if last = first.next.Position; last > wanted[0].Last {
 			last-- // the element lies beyond this range, so check it again against the next range
 			continue
 		}
-		got = appendRange(got, array.Range{First: last, Last: last})
 		stdout, stderr := first.left[0], first.left[1]
 		if err := read(first.next, stdout, &skipReader{stdout, stderr}); err != nil {
-			return got, err
+			return err
 		}
 		first.advance()
 	}
@@ -177,51 +164,27 @@ func (a *skipReader) Read(p []byte) (int, error) {
 	return a.rest.Read(p)
 }
 
-// A directorySource is the worker that is queried for the contents of an output directory.
-type directorySource struct {
-	outputSource
-	fallbacks []outputSource // the other workers that share the directory
+// reachableWorkers returns the workers that serve output and have not failed to respond recently.
+func (a *Array) reachableWorkers(ctx context.Context) ([]location, error) {
+	// The handle's session check fails if the array's ID now belongs to another task.
+	if err := a.withSession(ctx, func(*coordinator.Session) error { return nil }); err != nil {
+		return nil, err
+	}
+	workers, err := a.c.locateWorkers(ctx)
+	return slices.DeleteFunc(workers, func(at location) bool { return !at.Serves() || a.isUnreachable(at.instance) }), err
 }
 
-// outputSources returns the workers that may hold outputs of the array, one per output directory.
-func (a *Array) outputSources(ctx context.Context) (all []directorySource, err error) {
-	err = a.withSession(ctx, func(s *coordinator.Session) error {
-		instances, err := children(ctx, s, task.WorkersPath)
-		if err != nil {
-			return err
-		}
-		workers := make([]task.Registration, len(instances))
-		g, reading := errgroup.WithContext(ctx)
-		g.SetLimit(readsInFlight)
-		for i, instance := range instances {
-			g.Go(func() error {
-				data, _, err := s.Get(reading, task.WorkerPath(instance))
-				if errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNoAuth) {
-					return nil
-				}
-				workers[i] = task.ParseRegistration(data)
-				return err
-			})
-		}
-		if err := g.Wait(); err != nil {
-			return err
-		}
-		all = nil
-		stores := make(map[string]int) // each output directory's index in all
-		for i, w := range workers {
-			source := outputSource{instances[i], output.PlaceOf(w)}
-			if !source.Serves() || a.isUnreachable(source.instance) {
-				continue
-			}
-			if k, shared := stores[w.Store]; shared && w.Store != "" {
-				all[k].fallbacks = append(all[k].fallbacks, source)
-			} else {
-				stores[w.Store] = len(all)
-				all = append(all, directorySource{outputSource: source})
-			}
-		}
-		return nil
-	})
+// outputDirectories returns a locator for each output directory that may hold outputs of the array.
+func (a *Array) outputDirectories(ctx context.Context) (all []locator, err error) {
+	workers, err := a.reachableWorkers(ctx)
+	byDirectory := make(map[string][]location)
+	for _, at := range workers {
+		key := cmp.Or(at.store, at.instance)
+		byDirectory[key] = append(byDirectory[key], at)
+	}
+	for _, key := range slices.Sorted(maps.Keys(byDirectory)) {
+		all = append(all, a.c.anyOf(byDirectory[key]...))
+	}
 	return all, err
 }
 
@@ -250,51 +213,52 @@ func (a *Array) markUnreachable(instance string) {
 	a.unreachable.since[instance] = time.Now()
 }
 
-// openStreams requests path from the workers concurrently. The caller must close the body of each
-// stream.
-func (a *Array) openStreams(ctx context.Context, sources []directorySource, path string) (streams []*elementStream, err error) {
-	answers := make([]*http.Response, len(sources))
-	places := make([]output.Place, len(sources))
-	errs := make([]error, len(sources))
+// openStreams requests path from the directories concurrently. The caller must call closeStreams.
+func (a *Array) openStreams(ctx context.Context, directories []locator, path string) ([]*elementStream, error) {
+	streams, errs := make([]*elementStream, len(directories)), make([]error, len(directories))
 	var queries errgroup.Group
 	queries.SetLimit(readsInFlight)
-	for i, source := range sources {
+	for i, directory := range directories {
 		queries.Go(func() error {
-			answers[i], places[i], errs[i] = a.queryDirectory(ctx, source, path)
+			err := a.c.ask(ctx, directory, func(at location) (err error) {
+				streams[i], err = a.openStream(ctx, at, path)
+				return err
+			})
+			if !errors.Is(err, errNowhere) {
+				errs[i] = err
+			}
 			return nil
 		})
 	}
 	_ = queries.Wait() // the goroutines always return nil
-	for i, answer := range answers {
-		switch {
-		case answer == nil:
-		case answer.StatusCode == http.StatusOK:
-			streams = append(streams, &elementStream{at: places[i], body: answer.Body, in: bufio.NewReaderSize(answer.Body, 64<<10)})
-		default:
-			answer.Body.Close()
-			if answer.StatusCode != http.StatusNotFound { // 404 means that the worker has no output of this array
-				errs[i] = fmt.Errorf("submit: outputs of %s: worker at %s: %s", a.id, places[i], answer.Status)
-			}
-		}
-	}
-	return streams, errors.Join(errs...)
+	return slices.DeleteFunc(streams, func(s *elementStream) bool { return s == nil }), errors.Join(errs...)
 }
 
-// queryDirectory requests path from the first worker of an output directory that has not exited, and
-// returns the response and that worker's endpoint. If all workers have exited since they were listed,
-// it returns no response and no error.
-func (a *Array) queryDirectory(ctx context.Context, source directorySource, path string) (*http.Response, output.Place, error) {
-	for _, at := range append([]outputSource{source.outputSource}, source.fallbacks...) {
-		resp, err := a.c.outputs.Ask(ctx, at.Place, http.MethodGet, path, 0)
-		if err == nil {
-			return resp, at.Place, nil
-		}
-		if !a.c.workerHasExited(ctx, at.instance) {
-			a.markUnreachable(at.instance)
-			return nil, at.Place, err
+func (a *Array) openStream(ctx context.Context, at location, path string) (*elementStream, error) {
+	resp, err := a.c.outputs.Ask(ctx, at.Place, http.MethodGet, path, 0)
+	if err != nil {
+		a.markUnreachable(at.instance)
+		return nil, err
+	}
+	if resp.StatusCode == http.StatusOK {
+		return &elementStream{at: at.Place, body: resp.Body, in: bufio.NewReaderSize(resp.Body, 64<<10)}, nil
+	}
+	resp.Body.Close()
+	if resp.StatusCode == http.StatusNotFound { // The worker has no output of this array.
+		return nil, errNowhere
+	}
+	return nil, fmt.Errorf("submit: outputs of %s: worker at %s: %s", a.id, at.Place, resp.Status)
+}
+
+// closeStreams returns the errors of the streams that ended early.
+func (a *Array) closeStreams(streams []*elementStream) (err error) {
+	for _, s := range streams {
+		s.body.Close()
+		if s.err != nil {
+			err = errors.Join(err, fmt.Errorf("submit: outputs of %s: worker at %s: %w", a.id, s.at, s.err))
 		}
 	}
-	return nil, output.Place{}, nil
+	return err
 }
 
 // maxElementLine is the maximum length of the JSON line that precedes an element's outputs.
@@ -459,7 +423,7 @@ func (f *Failures) rank(ways map[string]*Failure) {
 // the last line. If there are more than 10,000 attempts, the result is a random sample. If a worker is
 // unreachable, FailedAttempts returns an error together with the results from the other workers.
 func (a *Array) FailedAttempts(ctx context.Context) (attempts []Element, err error) {
-	sources, err := a.outputSources(ctx)
+	sources, err := a.outputDirectories(ctx)
 	n, ok := a.id.Seq()
 	if err != nil || !ok {
 		return nil, err
@@ -475,12 +439,8 @@ func (a *Array) FailedAttempts(ctx context.Context) (attempts []Element, err err
 				attempts = append(attempts, s.next)
 			}
 		}
-		s.body.Close()
-		if s.err != nil {
-			err = errors.Join(err, fmt.Errorf("submit: failures of %s: worker at %s: %w", a.id, s.at, s.err))
-		}
 	}
-	return attempts, err
+	return attempts, errors.Join(err, a.closeStreams(streams))
 }
 
 // lastFailures returns the last attempt of each failed element, keyed by position. It omits elements

@@ -1,6 +1,7 @@
 package submit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,9 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
-	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
 )
@@ -56,15 +54,16 @@ func (e *PartialError) Unwrap() error { return e.Err }
 // The service has no output for an attempt that the master recorded as lost or cancelled. In that
 // case, Output copies the worker's data and waits up to 2 seconds for the command to stop.
 func (h *Handle) Output(ctx context.Context, r Result, stream Stream, w io.Writer) error {
-	return h.outputFrom(ctx, r, stream, streamOffset{}, w)
+	return h.outputFrom(ctx, r, stream, &streamOffset{}, w)
 }
 
 // errHeadDiscarded reports that the worker discarded the beginning of an output that exceeded its
 // quota.
 var errHeadDiscarded = errors.New("the worker discarded the beginning to stay within its output quota (mw worker --output-total); follow the task while it runs to get all of it")
 
-// outputFrom is like [Handle.Output], but skips the bytes that the caller has already received.
-func (h *Handle) outputFrom(ctx context.Context, r Result, stream Stream, has streamOffset, w io.Writer) error {
+// outputFrom is like [Handle.Output], but skips the bytes that the caller has already received. It advances
+// the offset.
+func (h *Handle) outputFrom(ctx context.Context, r Result, stream Stream, has *streamOffset, w io.Writer) error {
 	out := &output.Copy{To: w, From: has.at}
 	if endedByMaster(r.Last) {
 		return h.unreportedOutput(ctx, r, stream, has, out)
@@ -80,39 +79,40 @@ func (h *Handle) outputFrom(ctx context.Context, r Result, stream Stream, has st
 		err = h.c.copyOutput(ctx, r.Last, stream, out, func() error {
 			return h.c.outputs.Insist(ctx, h.id, out, justEnded, func() error { return h.fetchKeptOrSpooled(ctx, r, stream, out) })
 		})
-		if out.Err != nil {
-			return out.Err
-		}
-		if ctx.Err() != nil && out.At() < total {
-			return context.Cause(ctx)
-		}
 	}
-	gone := has.gone + out.Gone + max(0, start-out.At())
+	has.advance(out)
+	if out.Err != nil {
+		return out.Err
+	}
+	if ctx.Err() != nil && has.at < start {
+		return context.Cause(ctx)
+	}
+	end := &output.Copy{To: w, From: has.at, Gone: max(0, start-has.at)}
 	// Skip empty writes, because even an empty write to an io.Pipe blocks.
-	if rest := max(out.At(), start) - start; rest < int64(len(tail)) {
-		end := &output.Copy{To: w, From: start + rest}
+	if rest := end.At() - start; rest < int64(len(tail)) {
 		if _, err := end.Write(tail[rest:]); err != nil {
 			return err
 		}
 	}
 	switch {
-	case gone == 0:
-		return nil
 	case err != nil:
-	case has.gone+out.Gone > 0:
-		err = errHeadDiscarded
+	case has.gone > 0:
+		err = has.cause
 	case strings.Contains(r.Last.Error, "not kept"): // for example, because the worker's disk was full
 		err = errors.New(r.Last.Error)
 	default:
 		err = errors.New("the worker did not store the rest")
 	}
-	return &PartialError{Stream: stream, Got: total - gone, Total: total, Err: err}
+	if has.advance(end); has.gone == 0 {
+		return nil
+	}
+	has.cause = err
+	return &PartialError{Stream: stream, Got: total - has.gone, Total: total, Err: err}
 }
 
-// fetchEnded copies a finished attempt's data from the worker that ran it. If that worker does not
-// respond, fetchEnded tries the workers from fallbackSources.
+// fetchEnded copies a finished attempt's data from a worker.
 func (h *Handle) fetchEnded(ctx context.Context, r Result, path string, out *output.Copy) error {
-	return h.trySources(ctx, r.Last, func(at outputSource) error {
+	return h.c.ask(ctx, h.c.endedAttempt(r.Last), func(at location) error {
 		had := out.At()
 		err := h.c.outputs.Fetch(ctx, at.Place, path, out)
 		if err != nil && out.At() > had {
@@ -134,20 +134,17 @@ var errStopping = errors.New("the command has not stopped yet")
 
 // unreportedOutput copies an attempt's output from the worker when the attempt's record was written
 // by the master and therefore has no output.
-func (h *Handle) unreportedOutput(ctx context.Context, r Result, stream Stream, has streamOffset, out *output.Copy) error {
+func (h *Handle) unreportedOutput(ctx context.Context, r Result, stream Stream, has *streamOffset, out *output.Copy) error {
 	err := h.fetchUnreported(ctx, r, stream, out)
+	has.advance(out)
 	if out.Err != nil {
 		return out.Err
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	gone := has.gone + out.Gone
-	if err == nil && gone > 0 {
-		err = errHeadDiscarded
-	}
-	if err != nil {
-		return &PartialError{Stream: stream, Got: out.At() - gone, Total: -1, Err: err}
+	if err = cmp.Or(err, has.cause); err != nil {
+		return &PartialError{Stream: stream, Got: has.at - has.gone, Total: -1, Err: err}
 	}
 	return nil
 }
@@ -161,7 +158,7 @@ func (h *Handle) fetchUnreported(ctx context.Context, r Result, stream Stream, o
 	defer timeout.Stop()
 	out.Wrote = func() { timeout.Reset(stopGrace) }
 	path := output.Path(h.id, r.Attempts, stream) + output.UntilItEnds
-	err := h.trySources(ctx, r.Last, func(at outputSource) error {
+	err := h.c.ask(ctx, h.c.endedAttempt(r.Last), func(at location) error {
 		err := h.c.outputs.Fetch(ctx, at.Place, path, out)
 		if at.instance == r.Last.Worker && errors.Is(err, output.ErrNotKept) {
 			return nil // the command printed nothing, or never started
@@ -172,127 +169,6 @@ func (h *Handle) fetchUnreported(ctx context.Context, r Result, stream Stream, o
 		return errStopping
 	}
 	return err
-}
-
-// errInterrupted reports that a transfer from a worker broke off partway. A retry may fetch the
-// rest.
-var errInterrupted = errors.New("the connection to the worker broke")
-
-// trySources calls the "ask" function for each worker that may hold an attempt's output, until one
-// call succeeds. It starts with the worker that ran the attempt. The error wraps
-// [output.ErrNoOutput] only if every queried worker responded that it has no output.
-func (h *Handle) trySources(ctx context.Context, a task.Attempt, ask func(outputSource) error) error {
-	all, err := h.originalSource(ctx, a)
-	if err != nil {
-		return err
-	}
-	var failed error
-	for fallback := false; ; fallback = true {
-		for _, at := range all {
-			err := ask(at)
-			if err == nil || errors.Is(err, errInterrupted) || ctx.Err() != nil {
-				return err
-			}
-			if failed == nil || errors.Is(failed, output.ErrNoOutput) {
-				failed = err
-			}
-		}
-		if fallback || errors.Is(failed, output.ErrNoOutput) {
-			break
-		}
-		if all, err = h.fallbackSources(ctx, a); err != nil {
-			return err
-		}
-		// The worker is of release a6edfd5 and is not registered, so try the address in the
-		// attempt's record.
-		if len(all) == 0 && failed == nil && a.Store == "" && a.Addr != "" {
-			all = []outputSource{{Place: output.Place{Addr: a.Addr}}}
-		}
-	}
-	switch {
-	case failed != nil:
-		return failed
-	case a.Worker != "":
-		return fmt.Errorf("worker %s is gone", a.Worker)
-	}
-	return errors.New("no worker is known to have the output")
-}
-
-// An outputSource is a registered worker that may hold an attempt's output and files.
-type outputSource struct {
-	instance string
-	output.Place
-}
-
-// originalSource returns the worker instance that ran an attempt, if it is still registered.
-func (h *Handle) originalSource(ctx context.Context, a task.Attempt) (all []outputSource, err error) {
-	if a.Worker == "" {
-		return nil, nil
-	}
-	err = h.c.withSession(ctx, func(s *coordinator.Session) error {
-		data, _, err := s.Get(ctx, task.WorkerPath(a.Worker))
-		switch {
-		case errors.Is(err, coordinator.ErrNoNode):
-			return nil
-		case err == nil:
-			all = []outputSource{{a.Worker, output.PlaceOf(task.ParseRegistration(data))}}
-		}
-		return err
-	})
-	return all, err
-}
-
-// fallbackSources returns the workers that may hold an attempt's output, apart from the instance
-// that ran the attempt. These workers have the same output directory or the same name as that
-// instance. If the master wrote the attempt's record, the directory is unknown, so the result also
-// includes one worker for each shared directory.
-func (h *Handle) fallbackSources(ctx context.Context, a task.Attempt) (all []outputSource, err error) {
-	err = h.c.withSession(ctx, func(s *coordinator.Session) error {
-		all = nil
-		instances, err := children(ctx, s, task.WorkersPath)
-		if err != nil {
-			return err
-		}
-		workers := make([]task.Registration, len(instances))
-		g, ctx := errgroup.WithContext(ctx)
-		g.SetLimit(readsInFlight)
-		for i, instance := range instances {
-			g.Go(func() error {
-				data, _, err := s.Get(ctx, task.WorkerPath(instance))
-				if errors.Is(err, coordinator.ErrNoNode) {
-					return nil
-				}
-				workers[i] = task.ParseRegistration(data)
-				return err
-			})
-		}
-		if err := g.Wait(); err != nil {
-			return err
-		}
-		all = selectFallbacks(a, instances, workers)
-		return nil
-	})
-	return all, err
-}
-
-// maxFallbackSources limits how many other workers are queried for one output.
-const maxFallbackSources = 5
-
-// selectFallbacks implements fallbackSources for the given worker registrations.
-func selectFallbacks(a task.Attempt, instances []string, workers []task.Registration) (all []outputSource) {
-	name := task.InstanceName(a.Worker)
-	asked := make(map[string]bool) // output directories that are already covered
-	for i, r := range workers {
-		same := a.Store != "" && r.Store == a.Store
-		named := name != a.Worker && task.InstanceName(instances[i]) == name
-		shares := a.Store == "" && r.Shared && !asked[r.Store]
-		if instances[i] == a.Worker || !output.PlaceOf(r).Serves() || !same && !named && !shares || len(all) == maxFallbackSources {
-			continue
-		}
-		asked[r.Store] = true
-		all = append(all, outputSource{instances[i], output.PlaceOf(r)})
-	}
-	return all
 }
 
 // ErrNoFiles reports that the attempt left no files in its scratch directory.

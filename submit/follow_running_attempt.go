@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/lease"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
@@ -82,56 +81,16 @@ func readCurrent(ctx context.Context, s *coordinator.Session, id task.ID, has as
 	return cur, nil
 }
 
-// A location identifies a running attempt and its worker.
-type location struct {
-	outputSource
-	attempt  int
-	reports  bool // some attempt on this worker has reported progress
-	isRemote bool
-}
-
-// errWorkerGone reports that a task is assigned to a worker that is not registered.
-var errWorkerGone = errors.New("its worker is gone")
-
-// locate finds the task's current attempt. If the task is not assigned, the location is zero. If
-// the error wraps errWorkerGone, the location has only the instance and the attempt number.
-func (h *Handle) locate(ctx context.Context) (location, error) {
-	var at location
-	err := h.withSession(ctx, func(s *coordinator.Session) error {
-		at = location{}
-		cur, err := findCurrent(ctx, s, h.id)
-		if err != nil || cur.Worker == "" {
-			return err
-		}
-		data, _, err := s.Get(ctx, task.WorkerPath(cur.Worker))
-		r := task.ParseRegistration(data)
-		at = location{outputSource{cur.Worker, output.PlaceOf(r)}, cur.Number, r.Reports, slices.Contains(r.Knows, lease.Remote)}
-		if errors.Is(err, coordinator.ErrNoNode) {
-			return fmt.Errorf("submit: %s: %w: %s", h.id, errWorkerGone, cur.Worker)
-		}
-		return err
-	})
-	return at, err
-}
-
-// hasEnded reports whether a located attempt is no longer the task's current attempt. Callers check
-// that after a query to the worker has failed, because a worker may exit when its attempts end.
-func (h *Handle) hasEnded(ctx context.Context, at location) bool {
-	if at.instance == "" {
-		return false
-	}
-	now, err := h.Current(ctx)
-	return err == nil && (now.Worker != at.instance || now.Number != at.attempt)
-}
-
 // Running asks the task's worker whether the command has started. It returns false if the task is
 // not assigned, and an error if the worker cannot be queried.
 func (h *Handle) Running(ctx context.Context) (running bool, err error) {
-	at, err := h.locate(ctx)
-	if err == nil && at.Serves() {
-		running, err = h.askRunning(ctx, at)
-	}
-	if err != nil && h.hasEnded(ctx, at) {
+	err = h.c.ask(ctx, h.runningAttempt(0), func(at location) (err error) {
+		if at.Serves() {
+			running, err = h.askRunning(ctx, at)
+		}
+		return err
+	})
+	if errors.Is(err, errNowhere) {
 		return false, nil
 	}
 	return running, err
@@ -155,30 +114,32 @@ func (h *Handle) askRunning(ctx context.Context, at location) (bool, error) {
 // Peek writes the running attempt's output so far to w. It returns false if no attempt is running.
 func (h *Handle) Peek(ctx context.Context, stream Stream, w io.Writer) (started bool, err error) {
 	err = h.copyRunningOutput(ctx, 0, stream, w)
-	if errors.Is(err, errNotAssigned) || errors.Is(err, output.ErrNoOutput) { // ErrNoOutput means that the attempt waits for a slot.
+	if errors.Is(err, errNowhere) || errors.Is(err, output.ErrNoOutput) { // ErrNoOutput means that the attempt waits for a slot.
 		return false, nil
 	}
 	return err == nil, err
 }
 
-// errNotAssigned reports that an attempt is not assigned to a worker that serves output.
-var errNotAssigned = errors.New("submit: the attempt is not assigned")
-
 // copyRunningOutput copies the output that the current attempt has produced so far. Unless number
-// is 0, the attempt must have that number. If the error is errNotAssigned or [output.ErrNoOutput],
+// is 0, the attempt must have that number. If the error is errNowhere or [output.ErrNoOutput],
 // nothing was written.
 func (h *Handle) copyRunningOutput(ctx context.Context, number int, stream Stream, w io.Writer) error {
-	at, err := h.locate(ctx)
-	if err == nil && at.isRemote && (number == 0 || number == at.attempt) {
-		return h.copyRemoteOutput(ctx, at, stream, w)
-	}
-	if err == nil && !at.Serves() || at.instance != "" && number != 0 && at.attempt != number {
-		return errNotAssigned
-	}
 	out := &output.Copy{To: w}
-	if err == nil {
-		err = h.c.outputs.Insist(ctx, h.id, out, false, func() error { return h.c.outputs.Fetch(ctx, at.Place, output.Path(h.id, at.attempt, stream), out) })
-	}
+	err := h.c.ask(ctx, h.runningAttempt(number), func(at location) (err error) {
+		switch {
+		case at.isRemote:
+			err = h.copyRemoteOutput(ctx, at, stream, out)
+		case at.Serves():
+			path := output.Path(h.id, at.attempt, stream)
+			err = h.c.outputs.Insist(ctx, h.id, out, false, func() error { return h.c.outputs.Fetch(ctx, at.Place, path, out) })
+		default:
+			return errNowhere
+		}
+		if err != nil && (out.At() > 0 || out.Err != nil) { // Another attempt cannot continue this output.
+			return fmt.Errorf("%w: %w", errInterrupted, err)
+		}
+		return err
+	})
 	switch {
 	case out.Err != nil:
 		return out.Err
@@ -186,8 +147,6 @@ func (h *Handle) copyRunningOutput(ctx context.Context, number int, stream Strea
 		return &PartialError{Stream: stream, Got: out.N, Total: out.At(), Err: errHeadDiscarded}
 	case errors.Is(err, output.ErrNoOutput) && out.N > 0:
 		return &PartialError{Stream: stream, Got: out.N, Total: -1, Err: errors.New("the worker did not resume the interrupted transfer")}
-	case err != nil && out.N == 0 && h.hasEnded(ctx, at):
-		return errNotAssigned
 	}
 	return err
 }
@@ -204,7 +163,7 @@ func (h *Handle) AttemptOutput(ctx context.Context, number int, stream Stream, w
 		switch err := h.copyRunningOutput(ctx, number, stream, w); {
 		case errors.Is(err, output.ErrNotKept):
 			return nil // assigned, but still waiting for a slot
-		case !errors.Is(err, errNotAssigned):
+		case !errors.Is(err, errNowhere):
 			return err
 		}
 		r, err = h.findAttempt(ctx, number) // The attempt may have finished in the meantime.
@@ -272,12 +231,30 @@ type followState struct {
 	location
 	stdout, stderr streamOffset
 	unreachable    bool // Follower.Unreachable was called
+	ended          bool // the attempt has ended, and the rest of its output was copied
 }
 
-// A streamOffset records how far a stream has been copied. The "at" field is the current offset.
-// The "gone" field counts the bytes before that offset that were skipped because the worker had
-// already discarded them.
-type streamOffset struct{ at, gone int64 }
+// begin switches to another attempt.
+func (s *followState) begin(at location, f Follower) {
+	*s = followState{location: at}
+	if f.Attempt != nil && at.instance != "" {
+		f.Attempt(at.attempt, at.instance)
+	}
+}
+
+// A streamOffset records how far a stream has been copied.
+type streamOffset struct {
+	at    int64
+	gone  int64 // the bytes before that offset that were skipped
+	cause error // why they were skipped
+}
+
+func (o *streamOffset) advance(out *output.Copy) {
+	o.at, o.gone = out.At(), o.gone+out.Gone
+	if out.Gone > 0 {
+		o.cause = errHeadDiscarded
+	}
+}
 
 // Follow streams the output of each attempt while the task runs, and returns the result like
 // [Handle.Wait]. The last attempt's output is complete when Follow returns. If part of that output
@@ -300,15 +277,19 @@ func (h *Handle) Follow(ctx context.Context, f Follower) (Result, error) {
 		return r, err
 	}
 	h.catchUp(ctx, &last, r.Attempts-1, f)
-	if last.attempt != r.Attempts {
-		last = followState{}
-		if f.Attempt != nil && r.Last.Worker != "" {
-			f.Attempt(r.Attempts, r.Last.Worker)
-		}
+	return r, h.copyRest(ctx, r, &last, f)
+}
+
+// copyRest copies the output of a finished attempt that the follower has not received.
+func (h *Handle) copyRest(ctx context.Context, r Result, now *followState, f Follower) error {
+	if now.attempt != r.Attempts {
+		now.begin(location{instance: r.Last.Worker, attempt: r.Attempts}, f)
 	}
-	return r, errors.Join(
-		h.outputFrom(ctx, r, Stdout, last.stdout, f.Stdout),
-		h.outputFrom(ctx, r, Stderr, last.stderr, f.Stderr))
+	err := errors.Join(
+		h.outputFrom(ctx, r, Stdout, &now.stdout, f.Stdout),
+		h.outputFrom(ctx, r, Stderr, &now.stderr, f.Stderr))
+	now.ended = ctx.Err() == nil
+	return err
 }
 
 // streamAttempts copies the output of attempts as they run, and returns how much it has copied.
@@ -317,27 +298,27 @@ func (h *Handle) Follow(ctx context.Context, f Follower) (Result, error) {
 func (h *Handle) streamAttempts(polling, streaming context.Context, f Follower) followState {
 	var now followState
 	for pause := minFollowPoll; ctxtime.Sleep(polling, pause) == nil; pause = min(2*pause, maxFollowPoll) {
-		at, err := h.locate(polling)
+		all, err := h.runningAttempt(0)(polling, true)
 		if err != nil {
 			continue
 		}
-		ended := at.attempt - 1
-		if at.attempt == 0 {
-			ended = h.endedAttempts(polling)
+		if len(all) == 0 {
+			h.catchUp(streaming, &now, h.endedAttempts(polling), f)
+			continue
 		}
-		h.catchUp(streaming, &now, ended, f)
+		at := all[0]
+		h.catchUp(streaming, &now, at.attempt-1, f)
 		if at.isRemote {
 			h.followRemote(streaming, at, &now, f)
 		}
 		if !at.Serves() {
 			continue
 		}
-		if at.outputSource != now.outputSource || at.attempt != now.attempt {
-			now, pause = followState{location: at}, minFollowPoll
-			if f.Attempt != nil {
-				f.Attempt(at.attempt, at.instance)
-			}
+		if at.instance != now.instance || at.attempt != now.attempt {
+			now.begin(at, f)
+			pause = minFollowPoll
 		}
+		now.location = at
 		h.streamAttempt(streaming, &now, f)
 	}
 	return now
@@ -358,13 +339,14 @@ func (h *Handle) endedAttempts(ctx context.Context) int {
 	return ended
 }
 
-// catchUp copies the output of attempts that ended between two polls, up to attempt number upTo. It
+// catchUp copies the remaining output of the attempts that have ended, up to attempt number upTo. It
 // skips attempts whose records were pruned; see [task.Attempt.IsFree].
 func (h *Handle) catchUp(ctx context.Context, now *followState, upTo int, f Follower) {
-	if now.isRemote && now.attempt <= upTo {
-		h.finishRemote(ctx, now, f)
+	first := now.attempt
+	if now.ended || first == 0 {
+		first++
 	}
-	if now.attempt >= upTo {
+	if first > upTo {
 		return
 	}
 	var numbers []int
@@ -372,7 +354,7 @@ func (h *Handle) catchUp(ctx context.Context, now *followState, upTo int, f Foll
 		names, err := children(ctx, s, task.Path(h.id))
 		numbers = nil
 		for _, name := range names {
-			if n, ok := task.AttemptNumber(name); ok && n > now.attempt && n <= upTo {
+			if n, ok := task.AttemptNumber(name); ok && n >= first && n <= upTo {
 				numbers = append(numbers, n)
 			}
 		}
@@ -383,23 +365,12 @@ func (h *Handle) catchUp(ctx context.Context, now *followState, upTo int, f Foll
 		if ctx.Err() != nil {
 			return
 		}
-		var a task.Attempt
-		err := h.withSession(ctx, func(s *coordinator.Session) error {
-			data, _, err := s.Get(ctx, task.AttemptPath(h.id, n))
-			a = task.ParseAttempt(data)
-			return err
-		})
-		if err != nil {
-			continue
+		r, err := h.findAttempt(ctx, n)
+		if err == nil {
+			err = h.copyRest(ctx, r, now, f)
 		}
-		*now = followState{location: location{outputSource: outputSource{instance: a.Worker}, attempt: n}}
-		if f.Attempt != nil {
-			f.Attempt(n, a.Worker)
-		}
-		r := Result{ID: h.id, Attempts: n, Last: a}
-		err = errors.Join(h.Output(ctx, r, Stdout, f.Stdout), h.Output(ctx, r, Stderr, f.Stderr))
 		if err != nil {
-			h.c.log.Debug().Str("task", string(h.id)).Str("worker", a.Worker).Err(err).Msg("output of an earlier attempt is incomplete")
+			h.c.log.Debug().Str("task", string(h.id)).Int("attempt", n).Err(err).Msg("output of an earlier attempt is incomplete")
 		}
 	}
 }
@@ -415,7 +386,7 @@ func (h *Handle) streamAttempt(ctx context.Context, now *followState, f Follower
 			last := other.Err() != nil
 			out := &output.Copy{To: w, From: p.at}
 			err := h.c.outputs.Fetch(both, now.Place, output.Path(h.id, now.attempt, stream)+output.UntilItEnds, out)
-			p.at, p.gone = out.At(), p.gone+out.Gone
+			p.advance(out)
 			if err == nil || both.Err() != nil {
 				return
 			}

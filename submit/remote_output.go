@@ -35,7 +35,7 @@ func (h *Handle) copyRemoteOutput(ctx context.Context, at location, stream Strea
 	case err != nil:
 		return err
 	case len(streams) == 0:
-		return errNotAssigned
+		return errNowhere
 	case len(o.Data) == 0:
 		return nil
 	case o.Offset != 0:
@@ -53,9 +53,7 @@ func (h *Handle) followRemote(ctx context.Context, at location, now *followState
 		return
 	}
 	if at.attempt != now.attempt || at.instance != now.instance {
-		if *now = (followState{location: at}); f.Attempt != nil {
-			f.Attempt(at.attempt, at.instance)
-		}
+		now.begin(at, f)
 	}
 	write := func(stream Stream, has *streamOffset, w io.Writer) {
 		if data := streams[stream].From(has.at); len(data) > 0 {
@@ -65,16 +63,4 @@ func (h *Handle) followRemote(ctx context.Context, at location, now *followState
 	}
 	write(Stdout, &now.stdout, f.Stdout)
 	write(Stderr, &now.stderr, f.Stderr)
-}
-
-// finishRemote copies the output that followRemote has left, once the attempt has ended.
-func (h *Handle) finishRemote(ctx context.Context, now *followState, f Follower) {
-	r, err := h.findAttempt(ctx, now.attempt)
-	if err == nil {
-		now.isRemote = false
-		err = errors.Join(h.outputFrom(ctx, r, Stdout, now.stdout, f.Stdout), h.outputFrom(ctx, r, Stderr, now.stderr, f.Stderr))
-	}
-	if err != nil {
-		h.c.log.Debug().Str("task", string(h.id)).Str("worker", now.instance).Err(err).Msg("output of an earlier attempt is incomplete")
-	}
 }

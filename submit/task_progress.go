@@ -142,11 +142,11 @@ var ErrNoProgress = errors.New("submit: the task has not reported any progress")
 // report.
 func (h *Handle) Progress(ctx context.Context) (task.Progress, error) {
 	var p task.Progress
-	at, err := h.locate(ctx)
-	if err == nil {
+	err := h.c.ask(ctx, h.runningAttempt(0), func(at location) (err error) {
 		p, err = h.progressAt(ctx, at)
-	}
-	if errors.Is(err, errWorkerGone) || err != nil && !errors.Is(err, ErrNoProgress) && h.hasEnded(ctx, at) {
+		return err
+	})
+	if errors.Is(err, errWorkerGone) || errors.Is(err, errNowhere) {
 		err = fmt.Errorf("%s: %w", h.id, ErrNoProgress)
 	}
 	return p, err
@@ -154,14 +154,14 @@ func (h *Handle) Progress(ctx context.Context) (task.Progress, error) {
 
 // progressAt fetches the progress report of a located attempt.
 func (h *Handle) progressAt(ctx context.Context, at location) (task.Progress, error) {
-	if at.instance != "" && !at.Serves() {
+	if !at.Serves() {
 		remote, err := h.c.remoteProgress(ctx)
 		if p, ok := remote[progressKey{at.instance, h.id}]; ok && p.Attempt == at.attempt || err != nil {
 			return p, err
 		}
 	}
 	if !at.Serves() || !at.reports {
-		return task.Progress{}, fmt.Errorf("%s: %w", h.id, ErrNoProgress)
+		return task.Progress{}, errNowhere
 	}
 	all, err := h.c.askProgress(ctx, at.Place)
 	if err != nil {
@@ -172,7 +172,7 @@ func (h *Handle) progressAt(ctx context.Context, at location) (task.Progress, er
 			return p, nil
 		}
 	}
-	return task.Progress{}, fmt.Errorf("%s: %w", h.id, ErrNoProgress)
+	return task.Progress{}, errNowhere
 }
 
 // Running returns how many of the given tasks are running, and counts each running element of an
@@ -205,7 +205,7 @@ type RunningElement struct {
 // RunningElements queries all workers and returns the running elements, keyed by position. It omits
 // the elements of workers that do not respond within a second.
 func (a *Array) RunningElements(ctx context.Context) (map[int]RunningElement, error) {
-	sources, err := a.outputSources(ctx)
+	sources, err := a.reachableWorkers(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("submit: find the running elements of %s: %w", a.id, err)
 	}

@@ -135,19 +135,6 @@ func readWorker(ctx context.Context, s *coordinator.Session, instance string) (W
 	return w, err
 }
 
-// workerHasExited reports whether a worker instance's registration is gone. It returns false if the
-// registration cannot be checked.
-func (c *Client) workerHasExited(ctx context.Context, instance string) bool {
-	var registered bool
-	err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
-		if err = s.Sync(ctx, task.WorkersPath); err == nil { // a lagging server may still have the registration
-			_, registered, err = s.Exists(ctx, task.WorkerPath(instance))
-		}
-		return err
-	})
-	return err == nil && !registered
-}
-
 // children lists a znode's children. A missing znode has no children.
 func children(ctx context.Context, s *coordinator.Session, path string) ([]string, error) {
 	names, _, err := s.Children(ctx, path)
@@ -413,46 +400,31 @@ func newAnswer(r machine.Report, began time.Time, err error) Answer {
 // AskWorkers fetches the machine reports of all registered workers, keyed by instance. It waits at
 // most six seconds for the workers, and omits workers that exit before they respond.
 func (c *Client) AskWorkers(ctx context.Context) (map[string]Answer, error) {
-	places := make(map[string]output.Place)
-	err := c.withSession(ctx, func(s *coordinator.Session) error {
-		instances, err := children(ctx, s, task.WorkersPath)
-		if err != nil {
-			return err
-		}
-		paths := make([]string, len(instances))
-		for i, instance := range instances {
-			paths[i] = task.WorkerPath(instance)
-		}
-		for i, got := range s.GetEach(ctx, paths) {
-			switch {
-			case got.Err == nil:
-				places[instances[i]] = output.PlaceOf(task.ParseRegistration(got.Bytes))
-			case !errors.Is(got.Err, coordinator.ErrNoNode):
-				return got.Err
-			}
-		}
-		return nil
-	})
+	workers, err := c.locateWorkers(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("submit: query the workers: %w", err)
 	}
 	queryCtx, cancel := context.WithTimeout(ctx, allWorkersTimeout)
 	defer cancel()
-	answers := make(map[string]Answer, len(places))
+	answers := make(map[string]Answer, len(workers))
 	var mu sync.Mutex // protects answers
 	var g errgroup.Group
 	g.SetLimit(machineQueriesInFlight)
-	for instance, at := range places {
+	for _, at := range workers {
 		g.Go(func() error {
-			a := c.askWorker(queryCtx, at)
+			a := Answer{Err: at.err}
+			err := c.ask(queryCtx, c.anyOf(at), func(at location) error {
+				a = c.askWorker(queryCtx, at.Place)
+				return a.Err
+			})
 			if a.Err != nil && queryCtx.Err() != nil {
 				a.Err = ErrNotAsked
-			} else if a.Err != nil && c.workerHasExited(queryCtx, instance) {
+			} else if errors.Is(err, errNowhere) {
 				return nil
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			answers[instance] = a
+			answers[at.instance] = a
 			return nil
 		})
 	}
