@@ -137,7 +137,7 @@ func (c *stepCreator) createLevel(ctx context.Context, level []int) error {
 			step := plan[level[len(ops)]]
 			spec := workflow.StepSpec(c.id, c.spec, step, func(i int) task.ID { return c.created[plan[i].Name] })
 			if len(c.key) > 0 {
-				spec = c.key.Seal(spec, step.Values)
+				spec = c.key.Seal(spec, step.Values, seal.TokenOf(c.spec.Seal))
 			}
 			spec = spec.WithRequires()
 			ops = append(ops, coordinator.CreateOp(task.PathPrefix, spec.Encode(), coordinator.Sequential).WithAccess(spec.Access()))

@@ -31,15 +31,16 @@ func (c *Client) sealAll(ctx context.Context, specs []task.Spec) (sealed []task.
 // A copy of an existing task, such as a retry, keeps its owner and its seal. It never gains a seal:
 // otherwise a user who retries all of their failed tasks would vouch for forged tasks too.
 func (c *Client) seal(ctx context.Context, spec task.Spec, values [][]byte) (task.Spec, error) {
-	who := caller.From(ctx)
-	switch {
-	case mayNeedRenewal(spec):
-		found, err := c.byID(ctx, spec.RetryOf)
-		if err != nil {
+	who, submitter := caller.From(ctx), seal.SubmitterFrom(ctx)
+	if submitter.Permits != nil && spec.Control == "" {
+		if err := submitter.Permits(spec); err != nil {
 			return spec, err
 		}
-		return c.renewSeal(ctx, spec, found[spec.RetryOf].Spec)
-	case !who.Verified, caller.Inherits(ctx), spec.Control != "", spec.Seal != "", spec.RetryOf != "", spec.RetryRoot != "", spec.HookOf != "", spec.Schedule != "":
+	}
+	switch {
+	case spec.Seal != "":
+		return c.sealCopy(ctx, spec)
+	case !who.Verified, caller.Inherits(ctx), spec.Control != "", spec.RetryOf != "", spec.RetryRoot != "", spec.HookOf != "", spec.Schedule != "":
 		return spec, nil
 	}
 	key, err := c.ensureSealKey(ctx)
@@ -47,7 +48,27 @@ func (c *Client) seal(ctx context.Context, spec task.Spec, values [][]byte) (tas
 		return spec, err
 	}
 	spec.Owner = who.Name
-	return key.Seal(spec, values), nil
+	return key.Seal(spec, values, submitter.Token), nil
+}
+
+// sealCopy updates the seal of a copy of a sealed task. If its owner submits the copy with another token, the
+// copy's attempts get the rights of that token.
+func (c *Client) sealCopy(ctx context.Context, spec task.Spec) (task.Spec, error) {
+	if mayNeedRenewal(spec) {
+		found, err := c.byID(ctx, spec.RetryOf)
+		if err == nil {
+			spec, err = c.renewSeal(ctx, spec, found[spec.RetryOf].Spec)
+		}
+		if err != nil {
+			return spec, err
+		}
+	}
+	token := seal.SubmitterFrom(ctx).Token
+	if token == (seal.TokenID{}) || token == seal.TokenOf(spec.Seal) || caller.From(ctx).Name != spec.Owner {
+		return spec, nil
+	}
+	key, err := c.ensureSealKey(ctx)
+	return key.Transfer(spec, token), err
 }
 
 // mayNeedRenewal reports whether the spec is a sealed retry whose dependencies may have changed.
@@ -96,7 +117,7 @@ func (c *Client) SealSchedule(ctx context.Context, name string, s task.Schedule)
 	if err != nil {
 		return s, err
 	}
-	return key.SealSchedule(name, s, who.Name), nil
+	return key.SealSchedule(name, s, who.Name, seal.SubmitterFrom(ctx).Token), nil
 }
 
 // storedValues returns all blocks of the array's values, without decoding them.

@@ -133,6 +133,10 @@ var accessTable = []struct {
 	{lease.Dir, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
 	{lease.Path("*"), Access{Read: RoleViewer, Write: RoleMaster}},
 
+	// Only masters may announce an address of the API, because tasks send their tokens to it.
+	{"/endpoints", Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
+	{"/endpoints/*", Access{Read: RoleViewer, Write: RoleMaster}},
+
 	{TokensPath, Access{Read: RoleMaster, Create: RoleMaster, Delete: RoleMaster}},
 	{TokensPath + "/*", Access{Read: RoleMaster}},
 	// Clients may replace a shared secret, but cannot read it. Masters manage private secrets for the

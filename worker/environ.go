@@ -39,7 +39,8 @@ const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bi
 //	MW_DEADLINE  the attempt's deadline in RFC 3339 format, if any
 //
 // A step also gets MW_WORKFLOW_ID and MW_STEPS, and a scheduled task gets MW_SCHEDULED_TIME.
-// A hook also gets MW_ENDED_OUTPUT; see writeEndedOutput.
+// A hook also gets MW_ENDED_OUTPUT; see writeEndedOutput. A token user's task also gets a credential; see
+// credentialEnv.
 //
 // Package gpu adds the variables that list a task's GPUs.
 func environ(base []string, a *attempt, dir string, deadline time.Time) []string {
@@ -54,6 +55,7 @@ func environ(base []string, a *attempt, dir string, deadline time.Time) []string
 	}
 	env = append(env, a.exported...)
 	env = appendVariables(appendVariables(env, a.spec.Env), a.secrets)
+	env = append(env, a.credentialEnv()...)
 	if a.trace != nil {
 		env = append(env, "TRACEPARENT="+a.trace.Traceparent())
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"runtime/debug"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -155,6 +156,11 @@ func (w *Worker) runHandler(ctx context.Context, a *attempt, deadline time.Time)
 	}
 	if a.spec.Owner != "" && task.CheckOwner(a.spec.Owner) == nil { // the tasks that the handler submits get the same owner
 		ctx = caller.With(ctx, caller.Identity{Name: a.spec.Owner})
+	}
+	if a.api != nil {
+		credential := a.credential()
+		credential.Cluster = strings.Join(w.cfg.Coordinator.Servers, ",") + w.cfg.Coordinator.Chroot
+		ctx = parent.WithCredential(ctx, credential)
 	}
 	out, failure := callHandler(context.WithValue(parent.With(ctx, a.parent), progressKey{}, a.progress), h, t)
 

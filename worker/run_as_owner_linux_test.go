@@ -44,7 +44,7 @@ func TestCommandsRunAsTheirVerifiedOwners(t *testing.T) {
 		t.Fatal(err)
 	}
 	sealed := func(owner, shell string) task.Spec {
-		return key.Seal(task.Spec{Owner: owner, Shell: shell, Stdin: []byte("in ")}, nil)
+		return key.Seal(task.Spec{Owner: owner, Shell: shell, Stdin: []byte("in ")}, nil, seal.TokenID{})
 	}
 	start := func(instance string, spec task.Spec) task.ID {
 		id := p.submit(string(spec.Encode()))
@@ -79,9 +79,9 @@ func TestCommandsRunAsTheirVerifiedOwners(t *testing.T) {
 
 	finished := start(strict, sealed("ann", "echo private; echo private >file"))
 	p.attempt(finished, 1)
-	first := start(strict, key.Seal(task.Spec{Owner: "ann", Name: "first", Shell: "echo result >$MW_RESULT"}, nil))
+	first := start(strict, key.Seal(task.Spec{Owner: "ann", Name: "first", Shell: "echo result >$MW_RESULT"}, nil, seal.TokenID{}))
 	p.attempt(first, 1)
-	step := key.Seal(task.Spec{Owner: "ann", Shell: "cat $MW_STEPS/first", StepOf: finished, After: []task.After{{Task: first}}}, nil)
+	step := key.Seal(task.Spec{Owner: "ann", Shell: "cat $MW_STEPS/first", StepOf: finished, After: []task.After{{Task: first}}}, nil, seal.TokenID{})
 	if a, _ := p.attempt(start(strict, step), 1); string(a.Stdout) != "result\n" {
 		t.Errorf("ann's step read %q from $MW_STEPS: %s%s", a.Stdout, a.Stderr, a.Error)
 	}

@@ -21,7 +21,8 @@ type grant struct {
 	mask    *mask.Masker      // masks those values; nil if there are none
 	user    *commandUser      // nil for an attempt that does not start a command
 
-	exported []string // the entries of the spec's encrypted environment
+	exported []string   // the entries of the spec's encrypted environment
+	api      *apiAccess // nil if the attempt gets no credential
 }
 
 // A refusal is the reason why a task does not get the secrets or the account that it needs.
@@ -31,19 +32,14 @@ type refusal = attempts.Refusal
 // An error means that this worker could not decide.
 func (w *Worker) authorize(ctx context.Context, a *attempt) error {
 	a.user = &w.users.fixed
-	if a.fault != nil || len(a.spec.Secrets)+len(a.spec.EncryptedEnv) == 0 && !w.cfg.RunAsOwner {
+	needsOwner := len(a.spec.Secrets)+len(a.spec.EncryptedEnv) > 0 || w.cfg.RunAsOwner
+	if a.fault != nil || !needsOwner && a.spec.Seal == "" {
 		return nil
 	}
 	for pause := (coordinator.Backoff{First: minBackoff, Most: maxBackoff}); ; {
-		err := w.verifyOwner(ctx, a)
-		if err == nil && !w.isFunction(&a.spec) {
-			err = w.users.choose(a)
-		}
-		if err == nil {
-			err = a.readSecrets(ctx)
-		}
-		if err == nil {
-			err = a.decryptEnvironment(ctx)
+		err := w.grantAPI(ctx, a)
+		if err == nil && needsOwner {
+			err = w.grantOwner(ctx, a)
 		}
 		if _, refused := errors.AsType[refusal](err); refused {
 			a.fault = err
@@ -53,6 +49,21 @@ func (w *Worker) authorize(ctx context.Context, a *attempt) error {
 			return err
 		}
 	}
+}
+
+// grantOwner sets the attempt's account, secrets and exported variables.
+func (w *Worker) grantOwner(ctx context.Context, a *attempt) error {
+	err := w.verifyOwner(ctx, a)
+	if err == nil && !w.isFunction(&a.spec) {
+		err = w.users.choose(a)
+	}
+	if err == nil {
+		err = a.readSecrets(ctx)
+	}
+	if err == nil {
+		err = a.decryptEnvironment(ctx)
+	}
+	return err
 }
 
 // verifyOwner sets a.owner if the task has a valid seal. It refuses a task with an invalid seal,

@@ -21,6 +21,7 @@ import (
 	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/security/certexpiry"
 	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/store/endpoints"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/sys/gopool"
 	"github.com/mwqueue/mw/machine"
@@ -63,6 +64,9 @@ type Worker struct {
 	progress *progress.Board
 	users    *userTable
 	sealKey  seal.KeyCache
+
+	endpoints endpoints.Cache
+
 	commands commandTable
 	handling atomic.Int32 // number of running array units that use a Go handler
 

@@ -9,7 +9,7 @@ import (
 
 // Lineage holds the fields with which a running task submits a child.
 type Lineage struct {
-	Parent string `json:"parent,omitempty" doc:"The task or array element that submits this task, such as task-0000000042 or task-0000000042.7."`
+	Parent string `json:"parent,omitempty" doc:"The task or array element that submits this task, such as task-0000000042 or task-0000000042.7. It is stored only if the task belongs to the caller."`
 	Depth  int    `json:"depth,omitempty" doc:"The parent's depth plus 1. Values over 16 count as 16."`
 }
 

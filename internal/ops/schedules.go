@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -104,8 +105,8 @@ func (d Direct) PutSchedule(ctx context.Context, name string, s task.Schedule) (
 		return nil
 	})
 	old, _ := task.ParseSpec([]byte(before.Spec))
-	old.Owner, old.Seal = cmp.Or(old.Owner, spec.Owner), spec.Seal // Gaining an owner or a seal is no difference.
-	sameSpec := bytes.Equal(old.Encode(), spec.Encode())
+	old.Owner = cmp.Or(old.Owner, spec.Owner) // Gaining an owner or a seal is no difference.
+	sameSpec := bytes.Equal(seal.Remove(old).Encode(), seal.Remove(spec).Encode())
 	if err == nil && existed && (before.Cron != s.Cron || before.Zone != s.Zone || !sameSpec) {
 		replaced = new(newSchedule(submit.Schedule{Name: name, Schedule: before}))
 	}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 	"github.com/mwqueue/mw/task"
@@ -379,7 +381,13 @@ func (w *Worker) describe(j *job, now time.Time) api.Job {
 		ID: j.String(), Task: j.id(), After: j.after, Attempt: j.ordinal(), Fence: j.fence, IdempotencyKey: attempts.IdempotencyKey(attempts.TreeID(w.tasks), j.runID(), s.Key),
 		Handler: s.Handler, Payload: s.Payload, Name: s.Name, Queue: s.QueueName(), Owner: s.Owner, Env: s.Env, Secrets: j.secrets, Labels: s.Labels,
 		CPUs: int(s.Needs[task.CPUs]), Workflow: s.StepOf, Step: s.Step, ScheduledAt: s.ScheduledAt, Timeout: time.Duration(s.Timeout).Seconds(),
-		Depth: max(0, s.Depth), Retries: s.Retries, Ended: j.ended,
+		Depth: max(0, s.Depth), Retries: s.Retries, Ended: j.ended, Key: caller.UnscopedKey(s.Key),
+	}
+	if j.tokenKey != nil {
+		out.Token = j.tokenKey.AttemptToken(seal.Attempt{
+			Owner: j.owner, Submitter: seal.TokenOf(s.Seal),
+			Instance: w.instance, Assignment: j.task, Fence: j.fence, Number: j.attempt, Position: j.position,
+		})
 	}
 	if j.elements != nil {
 		out.Index = new(s.Array.Number(j.position))

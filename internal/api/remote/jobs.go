@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/policy/placement"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/syntax/mask"
 	"github.com/mwqueue/mw/task"
@@ -69,12 +70,13 @@ type job struct {
 	uncharged int              // an element's earlier attempts that used up no retry
 
 	// These fields are set by Worker.load.
-	loaded  bool
-	owner   string // the verified owner, if the task has secrets
-	spec    task.Spec
-	fault   error     // why the task cannot run
-	expires time.Time // in server time; zero if the task does not expire
-	secrets map[string]string
+	loaded   bool
+	owner    string   // the verified owner, if the task has secrets or an attempt token
+	tokenKey seal.Key // signs the attempt token; nil if the job gets no token
+	spec     task.Spec
+	fault    error     // why the task cannot run
+	expires  time.Time // in server time; zero if the task does not expire
+	secrets  map[string]string
 
 	after []api.DependencyResult // set by Worker.loadInputs
 	ended *api.EndedTask         // set by Worker.loadInputs
@@ -251,8 +253,15 @@ func (w *Worker) load(ctx context.Context, j *job) error {
 	if j.fault == nil && (!w.registration.Serves(j.spec.QueueName()) || !placement.ServesOwner(&w.registration, j.spec.Owner)) && !w.caller.Scope.IsZero() {
 		j.fault = errors.New("the task is outside the scope of the worker's token")
 	}
-	if j.fault != nil || len(j.spec.Secrets) == 0 {
+	if j.fault != nil {
 		return nil
+	}
+	key, err := attempts.TokenKey(ctx, w.s, &w.sealKey, &j.spec)
+	if key != nil {
+		j.tokenKey, j.owner = key, j.spec.Owner
+	}
+	if err != nil || len(j.spec.Secrets) == 0 {
+		return err
 	}
 	owner, err := attempts.VerifyOwner(ctx, w.s, &w.sealKey, j.spec)
 	if err == nil {

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
@@ -43,6 +44,13 @@ func (c *call) ownTargets(ctx context.Context, t api.Targets, send func(api.Task
 		if !t.Matched {
 			_ = send(api.TaskReport{ID: id, Error: api.NewProblem(err)}) // A failed write cancels ctx.
 		}
+	})
+	ids = slices.DeleteFunc(ids, func(id task.ID) bool {
+		err := c.permitsTask(ctx, id)
+		if err != nil {
+			_ = send(api.TaskReport{ID: id, Error: api.NewProblem(err)})
+		}
+		return err != nil
 	})
 	return ops.Targets{IDs: ids, Matched: t.Matched, Changes: t.Changes}, err
 }

@@ -122,7 +122,7 @@ func (c *call) putSchedule(ctx context.Context, in api.Named[api.ScheduleRequest
 		}
 		spec = workflow.Recurring(m.Spec, m.Elements.Values, m.Elements.Chosen)
 	}
-	if err := c.admitSpec(ctx, spec); err != nil {
+	if err := c.admitSpec(ctx, &spec); err != nil {
 		return out, err
 	}
 	s := task.Schedule{

@@ -116,7 +116,7 @@ func (c *call) submitSpecs(ctx context.Context, key string, specs []task.Spec) (
 	}
 	first := slices.IndexFunc(specs, func(s task.Spec) bool { return s.Key == "" })
 	for i := range specs {
-		if err := c.admitSpec(ctx, specs[i]); err != nil {
+		if err := c.admitSpec(ctx, &specs[i]); err != nil {
 			return api.Submitted{}, err
 		}
 		if i == first { // One task gets the key itself, so that a request of another shape cannot reuse the key.
@@ -155,7 +155,7 @@ func (c *call) submitArray(ctx context.Context, key string, spec task.Spec, elem
 	if spec.Array == nil {
 		return api.Selection{}, invalidf(`the spec has no field "array"`)
 	}
-	if err := c.admitSpec(ctx, spec); err != nil {
+	if err := c.admitSpec(ctx, &spec); err != nil {
 		return api.Selection{}, err
 	}
 	spec.Key = cmp.Or(spec.Key, key)
@@ -168,8 +168,8 @@ func (c *call) submitGroup(ctx context.Context, key string, members []submit.Mem
 	if err := checkBatch(len(members)); err != nil {
 		return api.Submitted{}, err
 	}
-	for _, m := range members {
-		if err := c.admitSpec(ctx, m.Spec); err != nil {
+	for i, m := range members {
+		if err := c.admitSpec(ctx, &members[i].Spec); err != nil {
 			return api.Submitted{}, fmt.Errorf("%.80s: %w", m.Name, err)
 		}
 	}

@@ -73,7 +73,7 @@ func (c *call) submitWorkflow(ctx context.Context, in api.Submission[task.Spec])
 	if spec.Workflow == nil {
 		return ops.WorkflowRef{}, invalidf(`the spec has no field "workflow"`)
 	}
-	if err := c.admitSpec(ctx, spec); err != nil {
+	if err := c.admitSpec(ctx, &spec); err != nil {
 		return ops.WorkflowRef{}, err
 	}
 	spec.Key = cmp.Or(spec.Key, in.Key)
@@ -87,8 +87,8 @@ func (c *call) admitSteps(ctx context.Context, w *task.Workflow) error {
 	if err := checkBatch(len(w.Plan)); err != nil {
 		return err
 	}
-	for _, step := range w.Plan {
-		if err := c.admitFields(ctx, step.Spec); err != nil {
+	for i, step := range w.Plan {
+		if err := c.admitFields(ctx, &w.Plan[i].Spec); err != nil {
 			return fmt.Errorf("%.80s: %w", step.Name, err)
 		}
 	}

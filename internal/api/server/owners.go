@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"reflect"
@@ -31,10 +32,13 @@ var specRules = sync.OnceValue(func() []option.Field {
 })
 
 // admitSpec returns an error unless the caller may submit the spec. A task receives the results of
-// its dependencies, so a user's task may depend only on that user's tasks.
-func (c *call) admitSpec(ctx context.Context, spec task.Spec) error {
+// its dependencies, so a user's task may depend only on that user's tasks. It also applies [call.verifyParent].
+func (c *call) admitSpec(ctx context.Context, spec *task.Spec) error {
 	if err := spec.Validate(); err != nil {
 		return invalid(err)
+	}
+	if err := c.permitsSpec(*spec); err != nil {
+		return err
 	}
 	if spec.Workflow != nil {
 		if err := c.admitSteps(ctx, spec.Workflow); err != nil {
@@ -45,19 +49,19 @@ func (c *call) admitSpec(ctx context.Context, spec task.Spec) error {
 }
 
 // admitFields implements admitSpec for a spec that has been validated.
-func (c *call) admitFields(ctx context.Context, spec task.Spec) error {
-	v := reflect.ValueOf(spec)
+func (c *call) admitFields(ctx context.Context, spec *task.Spec) error {
+	v := reflect.ValueOf(spec).Elem()
 	for i, rule := range specRules() {
 		if rule.Is(option.Managed) && !v.Field(i).IsZero() {
 			return invalidf("the field %q of a spec cannot be set through the API", rule.Name)
 		}
 	}
-	if err := admitInputs(ctx, spec); err != nil {
+	if err := cmp.Or(admitInputs(ctx, *spec), c.verifyParent(ctx, spec), c.permitsDebounce(ctx, *spec)); err != nil {
 		return err
 	}
 	for _, hook := range []*task.Spec{spec.OnSuccess, spec.OnFailure} {
 		if hook != nil {
-			if err := c.admitFields(ctx, *hook); err != nil {
+			if err := c.admitFields(ctx, hook); err != nil {
 				return err
 			}
 		}

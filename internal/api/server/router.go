@@ -20,6 +20,7 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -37,6 +38,8 @@ type call struct {
 	status   int   // overrides the route's status of a successful response
 	reserved int64 // the request's share of the body budget
 	caughtUp bool  // see [call.catchUp]
+
+	ownParent task.ID // the last parent that [call.verifyParent] has accepted
 
 	responseCost     int64 // the estimated memory of the response
 	responseReserved int64 // the request's share of the response budget
@@ -119,6 +122,7 @@ func register[In any](s *Server, op api.Operation, serve func(context.Context, *
 			writeProblem(w, c.problem(ctx, err))
 			return
 		}
+		s.limitAttempt(grant)
 		c.grant, c.caller = grant, &grant.Token
 		isParked := false
 		defer func() {
@@ -142,6 +146,7 @@ func register[In any](s *Server, op api.Operation, serve func(context.Context, *
 }
 
 func (c *call) withCaller(ctx context.Context) context.Context {
+	ctx = seal.WithSubmitter(ctx, seal.Submitter{Token: c.grant.ID, Permits: c.permitsSpec})
 	return caller.With(ctx, caller.Identity{Name: c.caller.Owner, Verified: true})
 }
 
@@ -178,6 +183,9 @@ func (s *Server) authenticate(ctx context.Context, r *http.Request, route api.Ro
 // admit checks the caller's permissions and decodes the request into *in.
 func (c *call) admit(ctx context.Context, route api.Route, in any) error {
 	if route.Role != "" && !c.caller.Role.Includes(route.Role) {
+		if c.grant.Attempt != nil {
+			return fmt.Errorf("%w: this operation requires the role %s, but a running task has the role %s", api.ErrForbidden, route.Role, c.caller.Role)
+		}
 		return fmt.Errorf("%w: this operation requires the role %s, but the token %s has the role %s", api.ErrForbidden, route.Role, c.caller.Name, c.caller.Role)
 	}
 	if err := api.ReadParameters(c.r, in); err != nil {
@@ -201,6 +209,9 @@ func (c *call) admit(ctx context.Context, route api.Route, in any) error {
 		if err := c.checkScheduleOwner(ctx, c.r.PathValue("name")); err != nil {
 			return err
 		}
+	}
+	if err := c.checkLimits(ctx, route, in); err != nil {
+		return err
 	}
 	if body := api.BodyOf(in); body != nil {
 		return c.readBody(body, cmp.Or(route.MaxBody, api.DefaultMaxBody))

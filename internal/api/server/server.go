@@ -45,6 +45,12 @@ type Config struct {
 	// TLS, if set, makes the server speak HTTPS.
 	TLS *tls.Config
 
+	// CA returns the PEM certificates with which tasks verify the server. Default: the last certificate of its chain.
+	CA func() []byte
+
+	// Advertise is the host in the URL that tasks receive. Default: an address for which the certificate is valid.
+	Advertise string
+
 	// MaxRequests limits concurrent requests, including streams and waits. Further requests get
 	// status 503. One owner can use three quarters of the limit. Connections are limited to slightly
 	// more than MaxRequests. Default: 20,000.
@@ -97,7 +103,7 @@ type Server struct {
 	puttingSchedule sync.Mutex
 }
 
-// New returns a server. It connects to ZooKeeper when the first request arrives.
+// New returns a server. It connects to ZooKeeper when it runs, or when the first request arrives.
 func New(cfg Config) (*Server, error) {
 	cfg.MaxRequests = cmp.Or(cfg.MaxRequests, 20_000)
 	cfg.maxWatched = cmp.Or(cfg.maxWatched, defaultMaxWatched)
@@ -197,6 +203,7 @@ func (s *Server) Run(ctx context.Context) error {
 			hs.Close()
 		}
 	})
+	wg.Go(func() { s.publishEndpoint(requests) })
 	var err error
 	listener := pacedListener{s.cfg.Listener, &s.starting}
 	if s.cfg.TLS != nil {

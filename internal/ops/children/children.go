@@ -34,7 +34,14 @@ type Submitter[R any] struct {
 
 	// Reused, if set, is called for each returned child of an earlier attempt. Calls may be concurrent.
 	Reused func(task.ID)
+
+	// Unverified is set by a client without a token. It receives a warning if a child would get other secrets
+	// than its parent.
+	Unverified func(warning string)
 }
+
+const unverifiedWarning = "this task has a verified owner but submits without a token, so its child gets shared secrets " +
+	"instead of private secrets; a task gets a token only if a master serves the API to its worker (--api-listen)"
 
 // Submit submits one task, array or workflow with the given function. For an array, e holds its elements.
 func (c Submitter[R]) Submit(ctx context.Context, spec task.Spec, e submit.Elements, create func(task.Spec) (R, error)) (ref R, err error) {
@@ -97,6 +104,9 @@ func (c Submitter[R]) adopt(specs []task.Spec, e submit.Elements) (adopted []tas
 	if err != nil {
 		return nil, false, fmt.Errorf("ask the worker for the keys of this task's children: %w", err)
 	}
+	if a.Sealed && c.Unverified != nil && slices.ContainsFunc(specs, usesSecrets) {
+		c.Unverified(unverifiedWarning)
+	}
 	adopted = slices.Clone(specs)
 	for i := range adopted {
 		if adopted[i].Parent, adopted[i].Depth = a.Parent, a.Depth; len(a.Keys) == len(specs) {
@@ -136,4 +146,15 @@ func (c Submitter[R]) findOrCreate(ctx context.Context, spec task.Spec, create f
 
 func runsAtMostOnce(spec task.Spec) bool {
 	return spec.AtMostOnce || spec.Workflow != nil && slices.ContainsFunc(spec.Workflow.Plan, func(s task.Step) bool { return s.Spec.AtMostOnce })
+}
+
+// usesSecrets reports whether a task, or one of its hooks or steps, has secrets.
+func usesSecrets(spec task.Spec) bool {
+	for _, hook := range []*task.Spec{spec.OnSuccess, spec.OnFailure} {
+		if hook != nil && usesSecrets(*hook) {
+			return true
+		}
+	}
+	inStep := func(s task.Step) bool { return usesSecrets(s.Spec) }
+	return len(spec.Secrets) > 0 || spec.Workflow != nil && slices.ContainsFunc(spec.Workflow.Plan, inStep)
 }

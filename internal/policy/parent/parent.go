@@ -33,6 +33,8 @@ type Adoption struct {
 	Depth  int      `json:"depth"` // the children's [task.Spec].Depth
 	First  bool     `json:"first"` // no earlier attempt can have submitted children
 	Keys   []string `json:"keys"`  // empty if the attempt has too many children
+
+	Sealed bool `json:"sealed,omitempty"` // the parent was submitted with a token
 }
 
 type contextKey struct{}

@@ -9,11 +9,12 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// A Scope restricts the tasks that a worker token can receive. An empty list permits every name.
+// A Scope restricts the tasks that a worker token can receive, or that a user token can create and change. An
+// empty list permits every name.
 type Scope struct {
 	Queues   []string `json:"queues,omitempty"`   // The permitted queues. Default: all.
 	Handlers []string `json:"handlers,omitempty"` // The permitted handlers. Default: all.
-	Owners   []string `json:"owners,omitempty"`   // The permitted task owners. Default: all.
+	Owners   []string `json:"owners,omitempty"`   // The permitted task owners of a worker token. Default: all.
 }
 
 // These limits keep a scope small enough for a worker's registration.
@@ -40,8 +41,11 @@ func checkHandler(name string) error {
 }
 
 func (s Scope) validate(role Role) error {
-	if !s.IsZero() && role != Worker {
-		return errors.New("only a token with the role worker can have a scope")
+	switch {
+	case !s.IsZero() && role != Worker && role != User:
+		return errors.New("only a token with the role user or worker can have a scope")
+	case len(s.Owners) > 0 && role != Worker:
+		return errors.New("only a token with the role worker can be restricted to owners")
 	}
 	for _, l := range s.lists() {
 		if len(l.names) > maxScopeNames {

@@ -27,12 +27,20 @@ type Tokens interface {
 type Store struct {
 	Sessions *coordinator.Client
 	Log      zerolog.Logger // receives a warning if the audit log cannot be written
+
+	// Series, if set, makes a new token take over the tasks of the revoked tokens with the same series and owner.
+	Series string
 }
 
 // A record is the data of a token's znode. It never changes.
 type record struct {
 	Token
 	SHA256 string `json:"sha256"`
+	Series string `json:"series,omitempty"`
+
+	// ScopedSHA256 replaces SHA256 for a user token with a scope. A 1.1.0 master would ignore that scope, so it
+	// must not recognize the token.
+	ScopedSHA256 string `json:"scoped_sha256,omitempty"`
 }
 
 func tokenPath(name string) string { return task.TokensPath + "/" + name }
@@ -52,7 +60,11 @@ func (st Store) CreateToken(ctx context.Context, t Token) (secret string, err er
 	}
 	secret = newSecret()
 	t.Owner, t.Created, t.Expires = cmp.Or(t.Owner, t.Name), time.Now().UTC().Truncate(time.Second), t.Expires.UTC()
-	data, err := json.Marshal(record{t, hashOf(secret)})
+	r := record{Token: t, SHA256: hashOf(secret), Series: st.Series}
+	if t.Role == User && !t.Scope.IsZero() {
+		r.SHA256, r.ScopedSHA256 = "", r.SHA256
+	}
+	data, err := json.Marshal(r)
 	if err != nil {
 		return "", err
 	}
@@ -141,7 +153,7 @@ func readRecords(ctx context.Context, s *coordinator.Session) (records []record,
 		if json.Unmarshal(got.Bytes, &r) != nil || task.CheckOwner(r.Owner) != nil {
 			r = record{}
 		}
-		r.Name = names[i]
+		r.Name, r.SHA256 = names[i], cmp.Or(r.SHA256, r.ScopedSHA256)
 		records = append(records, r)
 	}
 	return records, stat.Pzxid, nil

@@ -23,7 +23,7 @@ var errBadTicket = fmt.Errorf("%w: the ticket has expired, or belongs to another
 // hash. Every master can therefore verify it, and it reveals neither the secret nor the hash.
 func (g *Grant) Ticket(resource string, expires time.Time) (string, error) {
 	if g.hash == "" {
-		return "", errors.New("a ticket requires a token")
+		return "", errors.New(`a ticket requires a token from "mw token create"`)
 	}
 	return g.sign(resource, expires.Unix()), nil
 }

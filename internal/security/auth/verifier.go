@@ -1,12 +1,15 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -23,6 +26,7 @@ const (
 // use.
 type Verifier struct {
 	sessions *coordinator.Client
+	sealKey  seal.KeyCache
 
 	refreshing chan struct{} // A lock that a context can interrupt. Its holder refreshes the cache.
 
@@ -35,6 +39,12 @@ type Verifier struct {
 // A Grant is a verified token.
 type Grant struct {
 	Token
+	ID seal.TokenID
+
+	// Attempt is set for an attempt token. The other fields then describe the token that submitted its task.
+	Attempt  *seal.Attempt
+	verifier *Verifier // set together with Attempt
+
 	hash    string // of the secret; the key of the token's tickets
 	revoked context.Context
 	revoke  context.CancelCauseFunc
@@ -43,10 +53,18 @@ type Grant struct {
 // NewGrant returns a grant that is never revoked, for a caller that was authenticated without a token.
 func NewGrant(t Token) *Grant { return &Grant{Token: t, revoked: context.Background()} }
 
-// OnRevoke calls f when a refresh finds that the token has been revoked or has expired. Callers with
-// long requests must call [Verifier.Refresh] regularly. The stop function unregisters f.
+// OnRevoke calls f when the token has been revoked or has expired, and when its attempt has ended. Callers
+// with long requests must call [Verifier.Refresh] regularly. The stop function unregisters f.
 func (g *Grant) OnRevoke(f func(cause error)) (stop func() bool) {
-	return context.AfterFunc(g.revoked, func() { f(context.Cause(g.revoked)) })
+	unregister := context.AfterFunc(g.revoked, func() { f(context.Cause(g.revoked)) })
+	if g.Attempt == nil {
+		return unregister
+	}
+	stopPolling := g.onAttemptEnd(f)
+	return func() bool {
+		stopPolling()
+		return unregister()
+	}
 }
 
 // NewVerifier returns a verifier with an empty cache.
@@ -57,6 +75,9 @@ func NewVerifier(sessions *coordinator.Client) *Verifier {
 // Verify returns the token with the given secret. The error wraps [ErrUnauthenticated] if the secret
 // is not valid. Any other error means that ZooKeeper is unavailable.
 func (v *Verifier) Verify(ctx context.Context, secret string) (*Grant, error) {
+	if strings.HasPrefix(secret, seal.AttemptPrefix) {
+		return v.verifyAttempt(ctx, secret)
+	}
 	hash := hashOf(secret)
 	return v.verify(ctx, errUnknownToken, func(grants map[string]*Grant) *Grant { return grants[hash] })
 }
@@ -154,7 +175,7 @@ func (v *Verifier) replaceGrants(records []record) map[string]*Grant {
 	for _, r := range records {
 		g := v.grants[r.SHA256]
 		if g == nil {
-			g = &Grant{Token: r.Token, hash: r.SHA256}
+			g = &Grant{Token: r.Token, ID: seal.NewTokenID(cmp.Or(r.Series, r.SHA256)), hash: r.SHA256}
 			g.revoked, g.revoke = context.WithCancelCause(context.Background())
 		}
 		grants[r.SHA256] = g

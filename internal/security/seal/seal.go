@@ -16,7 +16,7 @@
 //
 //	1  the HMAC of the covered fields and of part 3
 //	2  the HMAC of part 1 and the dependencies, whose results are an input of the task
-//	3  the hash of each block of an array's values
+//	3  the hash of each block of an array's values, followed by the submitter's [TokenID], if any
 package seal
 
 import (
@@ -46,13 +46,18 @@ var encoding = base64.RawURLEncoding
 
 // Seal returns a copy of the spec in which the task and its hooks are sealed for spec.Owner. The
 // values parameter holds the blocks of an array's values.
-func (k Key) Seal(spec task.Spec, values [][]byte) task.Spec {
+func (k Key) Seal(spec task.Spec, values [][]byte, submitter TokenID) task.Spec {
 	var sums []byte
 	for _, block := range values {
 		sum := sha256.Sum256(block)
 		sums = append(sums, sum[:hashSize]...)
 	}
-	spec.Seal = k.sealOf(spec, encoding.EncodeToString(sums))
+	spec.Seal = k.sealOf(spec, joinValues(sums, submitter))
+	return sealHooks(spec, func(hook task.Spec) string { return k.sealOf(hook, joinValues(nil, submitter)) })
+}
+
+// sealHooks returns a copy of the spec whose hooks have the seals that the given function computes.
+func sealHooks(spec task.Spec, sealOf func(task.Spec) string) task.Spec {
 	for status, hook := range map[task.Status]**task.Spec{task.StatusDone: &spec.OnSuccess, task.StatusFailed: &spec.OnFailure} {
 		if *hook == nil {
 			continue
@@ -60,17 +65,17 @@ func (k Key) Seal(spec task.Spec, values [][]byte) task.Spec {
 		// Seal the task that the hook will become. Any ID will do, because seals do not cover it.
 		future, _ := task.ParseSpec(spec.Hook(task.Seq(0).TaskID(), status, 0, task.Attempt{}))
 		*hook = new(**hook)
-		(*hook).Seal = k.sealOf(future, "")
+		(*hook).Seal = sealOf(future)
 	}
 	return spec
 }
 
 // SealSchedule returns a copy of a valid schedule whose tasks are sealed for the owner.
-func (k Key) SealSchedule(name string, s task.Schedule, owner string) task.Schedule {
+func (k Key) SealSchedule(name string, s task.Schedule, owner string, submitter TokenID) task.Schedule {
 	spec, _ := task.ParseSpec([]byte(s.Spec))
 	future, _ := task.ParseSpec(s.TaskOf(name))
 	future.Owner = owner
-	future = k.Seal(future, nil)
+	future = k.Seal(future, nil, submitter)
 	spec.Owner, spec.Seal, spec.OnSuccess, spec.OnFailure = owner, future.Seal, future.OnSuccess, future.OnFailure
 	s.Spec = task.Inline(spec.Encode())
 	return s
@@ -104,7 +109,7 @@ func (k Key) Renew(retry, original task.Spec) task.Spec {
 	if retry.Seal == original.Seal && k.Verify(original) == nil && k.Verify(restored) == nil {
 		_, _, values := split(retry.Seal)
 		if retry.AwaitsItems() {
-			values = ""
+			values = joinValues(nil, TokenOf(retry.Seal))
 		}
 		retry.Seal = k.sealOf(retry, values)
 	}
@@ -115,16 +120,15 @@ func (k Key) Renew(retry, original task.Spec) task.Spec {
 // keep their seals, because a task's seal does not vouch for its hooks.
 func (k Key) SealFanOut(fanOut, array task.Spec, values [][]byte) task.Spec {
 	if k.Verify(fanOut) == nil {
-		array.Seal = k.Seal(array, values).Seal
+		array.Seal = k.Seal(array, values, TokenOf(fanOut.Seal)).Seal
 	}
 	return array
 }
 
 // CoversValues reports whether a verified seal covers a block of array values with the given SHA-256.
 func CoversValues(seal string, block int, sum [sha256.Size]byte) bool {
-	_, _, values := split(seal)
-	sums, err := encoding.DecodeString(values)
-	return err == nil && block*hashSize < len(sums) && bytes.HasPrefix(sums[block*hashSize:], sum[:hashSize])
+	sums, _ := splitValues(seal)
+	return block*hashSize < len(sums) && bytes.HasPrefix(sums[block*hashSize:], sum[:hashSize])
 }
 
 func split(seal string) (body, after, values string) {

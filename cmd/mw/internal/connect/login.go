@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,6 +16,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api/client"
+	"github.com/mwqueue/mw/internal/policy/parent"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/urfave/cli/v2"
@@ -146,10 +146,8 @@ func OpenAPI(c *cli.Context, l Login) (*client.Client, auth.Token, error) {
 		return nil, auth.Token{}, err
 	}
 	cfg := client.Config{URL: l.URL, Token: l.Token, WaitIfFull: c.Bool(cmdline.WaitIfFull), Log: log}
-	if l.CA != "" {
-		if cfg.TLS = (&tls.Config{RootCAs: x509.NewCertPool()}); !cfg.TLS.RootCAs.AppendCertsFromPEM([]byte(l.CA)) {
-			return nil, auth.Token{}, cmdline.Usagef(c, "--tls-ca: the file contains no PEM certificate")
-		}
+	if cfg.TLS, err = client.TrustConfig(l.CA, os.Getenv(parent.CAVariable)); err != nil {
+		return nil, auth.Token{}, cmdline.Usagef(c, "--tls-ca: %v", err)
 	}
 	api, err := client.New(cfg)
 	if err != nil {

@@ -45,6 +45,11 @@ func childrenOf[R any](q parentQueue, refOf func(R) ops.Ref) children.Submitter[
 			o, err := q.Outcome(ctx, id)
 			return o.Failed(), err
 		},
+		Unverified: func(warning string) {
+			if _, direct := q.Queue.(ops.Direct); direct {
+				console.Notef("warning: %s", warning)
+			}
+		},
 		Reused: func(id task.ID) {
 			console.Notef("reusing %s, which an earlier attempt of this task submitted; to run the command again, set MW_NO_PARENT=1", id)
 		},

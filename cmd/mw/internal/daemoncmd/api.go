@@ -61,6 +61,11 @@ func serveAPI(c *cli.Context, servers coordinator.Config, dataDir string, log ze
 	if cfg.TLS, err = apiTLS(c, host, log); err != nil {
 		return "", nil, err
 	}
+	cfg.Advertise = c.String("api-advertise")
+	if _, file, _ := connect.AccessFile(c); file != nil && c.String("api-cert") == "" {
+		current := file.Follow()
+		cfg.CA = func() []byte { return current.File().CACertificates() }
+	}
 	if cfg.Listener, err = listenAPI(host, port); err != nil {
 		return "", nil, cmdline.WithHint(fmt.Errorf("--api-listen: %w", err), "give an address of this machine; without a port, mw chooses a free one")
 	}
@@ -142,7 +147,7 @@ func serveDevAPI(ctx context.Context, c *cli.Context, servers coordinator.Config
 	}
 	sessions := coordinator.NewClient(servers)
 	defer sessions.Close()
-	tokens, token := auth.Store{Sessions: sessions}, auth.Token{Name: "dev", Role: auth.Admin}
+	tokens, token := auth.Store{Sessions: sessions, Series: "dev"}, auth.Token{Name: "dev", Role: auth.Admin}
 	if u, err := user.Current(); err == nil && task.CheckOwner(u.Username) == nil {
 		token.Owner = u.Username
 	}

@@ -46,8 +46,8 @@ Examples:
 				Flags: append([]cli.Flag{
 					&cli.StringFlag{Name: "role", Value: string(auth.User), Usage: "grant the `ROLE` viewer, user, worker or admin"},
 					&cli.StringFlag{Name: "owner", Usage: "make `USER` the owner of the token's tasks", DefaultText: "the token's name"},
-					&cli.StringSliceFlag{Name: "queue", Usage: "restrict a worker token to the queue `QUEUE`; repeatable"},
-					&cli.StringSliceFlag{Name: "handler", Usage: "restrict a worker token to the handler `NAME`; repeatable"},
+					&cli.StringSliceFlag{Name: "queue", Usage: "restrict the token to the queue `QUEUE`; repeatable"},
+					&cli.StringSliceFlag{Name: "handler", Usage: "restrict the token to the handler `NAME`; repeatable"},
 					&cli.StringSliceFlag{Name: "for", Usage: "restrict a worker token to the tasks of `USER`; repeatable"},
 					&cli.DurationFlag{Name: "expires", Usage: "let the token expire after `D`", DefaultText: "never"},
 				}, cmdline.ServiceFlags()...),

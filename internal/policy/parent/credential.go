@@ -1,0 +1,30 @@
+package parent
+
+import "context"
+
+// CAVariable is the environment variable that holds a command's [Credential].CA.
+const CAVariable = "MW_API_CA"
+
+// A Credential lets a running attempt use the HTTP API as its task's owner.
+type Credential struct {
+	Token string
+	URL   string // the masters' addresses, separated by commas
+	CA    string // PEM certificates to trust in addition to the system's CAs
+
+	// Cluster is the connect string or the URL with which the attempt's worker is configured. A client of
+	// another cluster must not use the credential.
+	Cluster string
+}
+
+type credentialKey struct{}
+
+// WithCredential returns a context that carries the credential.
+func WithCredential(ctx context.Context, c Credential) context.Context {
+	return context.WithValue(ctx, credentialKey{}, c)
+}
+
+// CredentialFrom returns the credential in ctx, or the zero Credential.
+func CredentialFrom(ctx context.Context) Credential {
+	c, _ := ctx.Value(credentialKey{}).(Credential)
+	return c
+}

@@ -1,0 +1,107 @@
+package auth
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+var (
+	errAttemptEnded  = fmt.Errorf("%w: the token belongs to an attempt that has ended", ErrUnauthenticated)
+	errSubmitterGone = fmt.Errorf("%w: the token that submitted this task has been revoked; "+
+		"retry the task, or add its schedule again, with a valid token", ErrUnauthenticated)
+)
+
+// verifyAttempt is like [Verifier.Verify], for an attempt token.
+func (v *Verifier) verifyAttempt(ctx context.Context, secret string) (*Grant, error) {
+	ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
+	defer cancel()
+	s, err := v.sessions.Session(ctx)
+	if err == nil {
+		err = s.Sync(ctx, "/") // The worker's server may be ahead of this master's server.
+	}
+	if err != nil {
+		return nil, err
+	}
+	a, err := v.parseAttempt(ctx, s, secret)
+	if err == nil {
+		err = checkRunning(ctx, s, a)
+	}
+	if err != nil {
+		return nil, err
+	}
+	submitter, err := v.verify(ctx, errSubmitterGone, func(grants map[string]*Grant) *Grant {
+		for _, g := range grants {
+			if g.ID == a.Submitter && g.Owner == a.Owner {
+				return g
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	// The grant has no hash, so it cannot sign tickets, which would outlive the attempt.
+	return &Grant{Token: submitter.Token, ID: submitter.ID, revoked: submitter.revoked, Attempt: &a, verifier: v}, nil
+}
+
+func (v *Verifier) parseAttempt(ctx context.Context, s *coordinator.Session, secret string) (seal.Attempt, error) {
+	for range 2 { // The cached key may have been replaced.
+		key, err := v.sealKey.Get(ctx, s)
+		if err != nil {
+			return seal.Attempt{}, err
+		}
+		if a, ok := key.ParseAttemptToken(secret); ok {
+			return a, nil
+		}
+		v.sealKey.Forget()
+	}
+	return seal.Attempt{}, errUnknownToken
+}
+
+// checkRunning returns errAttemptEnded if the attempt's outcome has been recorded, or its task was reassigned.
+func checkRunning(ctx context.Context, s *coordinator.Session, a seal.Attempt) error {
+	unit, _, isElement := array.ParseUnit(string(a.Assignment))
+	data, stat, err := s.Get(ctx, task.AssignmentPath(a.Instance, a.Assignment))
+	running := stat.Czxid == a.Fence
+	switch {
+	case isElement:
+		contains := func(r array.Range) bool { return r.First <= a.Position && a.Position <= r.Last }
+		running = running && slices.ContainsFunc(array.ParseAssignment(data).Unreported(unit), contains)
+	case errors.Is(err, coordinator.ErrNoNode): // A cancelled task may cancel its children while it stops.
+		data, _, err = s.Get(ctx, task.CancelPath(a.Instance, a.Assignment))
+		number := task.ParseAssignment(data).Attempt
+		running = number == 0 || number == a.Number
+	}
+	if errors.Is(err, coordinator.ErrNoNode) || err == nil && !running {
+		return errAttemptEnded
+	}
+	return err
+}
+
+// onAttemptEnd calls f when the grant's attempt has ended, unless stop is called first. It polls with a timer,
+// so that a parked request needs no goroutine.
+func (g *Grant) onAttemptEnd(f func(cause error)) (stop func()) {
+	ctx, stop := context.WithCancel(context.Background())
+	var poll func()
+	poll = func() {
+		if ctx.Err() != nil {
+			return
+		}
+		s, err := g.verifier.sessions.Session(ctx)
+		if err == nil && checkRunning(ctx, s, *g.Attempt) == errAttemptEnded {
+			f(errAttemptEnded)
+			return
+		}
+		time.AfterFunc(RecheckInterval, poll)
+	}
+	time.AfterFunc(RecheckInterval, poll)
+	return stop
+}
