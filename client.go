@@ -8,9 +8,11 @@ import (
 	"net/http"
 	"os"
 	"reflect"
+	"strings"
 
 	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/coordinator"
+	apiclient "github.com/mwqueue/mw/internal/api/client"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -19,6 +21,15 @@ import (
 
 // ClientConfig configures a [Client]. The zero value of a field selects its default.
 type ClientConfig struct {
+	// URL is the address of the HTTP API, or a comma-separated list of the masters' addresses. With a URL, the
+	// client and its workers need no access to the servers. Default: the environment variable MW_URL, unless
+	// Servers, Access or Coordinator selects a direct connection.
+	URL string
+
+	// Token authenticates the requests to URL. Default: the environment variable MW_TOKEN, then the token that
+	// "mw login" has stored for the URL.
+	Token string
+
 	// Servers lists some or all coordination servers, as "host:port,host:port". An optional path at
 	// the end is the queue's root znode (chroot): "host:port/mw". Default: the environment variable
 	// MW_SERVERS, then the servers in the access file, then 127.0.0.1:2181.
@@ -30,8 +41,8 @@ type ClientConfig struct {
 	// default if TLS, Coordinator.Dial or Coordinator.Servers is set.
 	Access string
 
-	// TLS, if not nil, configures TLS for connections to the servers. It overrides the certificates
-	// in the access file.
+	// TLS, if not nil, configures TLS for connections to the servers or to URL. It overrides the
+	// certificates in the access file. With a URL, the default CA is the file in MW_TLS_CA, if that is set.
 	TLS *tls.Config
 
 	// WaitIfFull makes a submit wait while the cluster or the queue has too many waiting tasks. By
@@ -52,13 +63,19 @@ type ClientConfig struct {
 	HTTP *http.Client
 }
 
+func (c ClientConfig) logger() zerolog.Logger {
+	switch {
+	case c.Log != nil:
+		return toSlog(c.Log)
+	case reflect.ValueOf(c.Coordinator.Log).IsZero():
+		return toSlog(slog.Default()).Level(zerolog.WarnLevel)
+	}
+	return c.Coordinator.Log
+}
+
 func (c ClientConfig) coordinator() (coordinator.Config, error) {
 	cfg := c.Coordinator
-	if c.Log != nil {
-		cfg.Log = toSlog(c.Log)
-	} else if reflect.ValueOf(cfg.Log).IsZero() {
-		cfg.Log = toSlog(slog.Default()).Level(zerolog.WarnLevel)
-	}
+	cfg.Log = c.logger()
 	file, err := c.accessFile()
 	if err != nil {
 		return cfg, err
@@ -113,14 +130,29 @@ func (c ClientConfig) accessFile() (*access.File, error) {
 // A Client is a connection to the queue. It is safe for concurrent use, and it reconnects
 // automatically.
 type Client struct {
+	// Either api is set, or tasks and attempts are set.
+	api      *apiclient.Client
+	tasks    *submit.Client
+	attempts *attemptClients
+
+	// These fields describe the connection of the client's workers.
 	coordinator coordinator.Config
-	tasks       *submit.Client
+	isRemote    bool
+	workerErr   error
+	cluster     string // matches the credentials of the workers' attempts
 }
 
 // Open returns a new client without connecting. The first call that needs the server connects, and
-// retries until its context is done. The client's tasks belong to the user in the environment variable
-// MW_USER, or else to the process's Unix user.
+// retries until its context is done. The client's tasks belong to the token's owner. Without a token, they
+// belong to the user in the environment variable MW_USER, or else to the process's Unix user.
 func Open(cfg ClientConfig) (*Client, error) {
+	url, err := cfg.apiURL()
+	if err != nil {
+		return nil, err
+	}
+	if url != "" {
+		return openAPI(cfg, url)
+	}
 	service, err := cfg.coordinator()
 	if err != nil {
 		return nil, err
@@ -129,9 +161,17 @@ func Open(cfg ClientConfig) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Client{coordinator: service, tasks: tasks}, nil
+	return &Client{coordinator: service, tasks: tasks, attempts: newAttemptClients(cfg), cluster: connectString(service)}, nil
 }
+
+func connectString(cfg coordinator.Config) string { return strings.Join(cfg.Servers, ",") + cfg.Chroot }
 
 // Close closes the connection. Calls in progress return an error. Workers that were configured with
 // the client keep running, because they have their own connections.
-func (c *Client) Close() error { return c.tasks.Close() }
+func (c *Client) Close() error {
+	if c.api != nil {
+		return c.api.Close()
+	}
+	c.attempts.close()
+	return c.tasks.Close()
+}

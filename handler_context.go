@@ -5,9 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/api/runner"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker"
 )
@@ -16,18 +18,18 @@ import (
 // return promptly when its context is cancelled, because the worker has no other way to stop it.
 var (
 	// ErrCancelled means that the task was cancelled.
-	ErrCancelled = errors.New("mw: the task was cancelled")
+	ErrCancelled = runner.ErrCancelled
 
 	// ErrTimedOut means that the task exceeded its [Timeout] or its [Expire] limit.
-	ErrTimedOut = errors.New("mw: the task has timed out")
+	ErrTimedOut = runner.ErrTimedOut
 
 	// ErrStopping means that the worker is shutting down and its grace period is over. The task
 	// will run again on another worker.
-	ErrStopping = errors.New("mw: the worker is shutting down")
+	ErrStopping = runner.ErrStopping
 
 	// ErrLost means that the task was reassigned, or that the worker has been disconnected for so
 	// long that the task may soon start on another worker.
-	ErrLost = errors.New("mw: the worker has lost its claim on the task")
+	ErrLost = runner.ErrLost
 )
 
 // Permanent marks a handler's error as not retryable: the task fails even if it has retries left.
@@ -52,7 +54,13 @@ var ErrSnoozed = worker.ErrSnoozed
 // parameter is the completed fraction from 0 to 1, and the text parameter is a human-readable
 // description. The latest report appears in "mw ps" and in [Status]. Report is cheap enough to call
 // in a tight loop.
-func Report(ctx context.Context, part float64, text string) { worker.Report(ctx, part, text) }
+func Report(ctx context.Context, part float64, text string) {
+	if a, ok := ctx.Value(attemptKey{}).(*attempt); ok && a.job != nil {
+		a.job.Report(part, text)
+		return
+	}
+	worker.Report(ctx, part, text)
+}
 
 // Info describes the task attempt that a handler is running. See [FromContext].
 type Info struct {
@@ -107,6 +115,9 @@ type attempt struct {
 	stepsDir  string // holds the results of the steps that the task depends on
 	result    []byte // the encoded result
 	maxResult int    // size limit for result, in bytes
+
+	job     *runner.Job // set on a remote worker
+	clients sync.Map    // see [Client.attemptAPI]
 }
 
 func newAttempt(kind string, t worker.Task) *attempt {

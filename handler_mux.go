@@ -57,8 +57,11 @@ func (m *Mux) add(kind string, err error, handle func(context.Context, *attempt)
 	m.handlers[kind] = handle
 }
 
-// workerHandlers returns the handlers in the form that the worker package expects.
-func (m *Mux) workerHandlers() (map[string]worker.Handler, error) {
+// A handler runs an attempt and sets its result.
+type handler = func(context.Context, *attempt) error
+
+// wrapped returns the handlers, wrapped in the middleware.
+func (m *Mux) wrapped() (map[string]handler, error) {
 	if m == nil {
 		return nil, errors.New("mw: the worker has no Mux")
 	}
@@ -67,19 +70,15 @@ func (m *Mux) workerHandlers() (map[string]worker.Handler, error) {
 	if len(m.handlers) == 0 {
 		return nil, errors.New("mw: the worker's Mux has no handlers")
 	}
-	handlers := make(map[string]worker.Handler, len(m.handlers))
+	handlers := make(map[string]handler, len(m.handlers))
 	for kind, handle := range m.handlers {
-		handlers[kind] = wrapHandler(kind, handle, slices.Clone(m.middleware))
+		handlers[kind] = withMiddleware(handle, slices.Clone(m.middleware))
 	}
 	return handlers, errors.Join(m.errs...)
 }
 
-// wrapHandler wraps the handle function in the middleware and adapts it to a [worker.Handler].
-func wrapHandler(kind string, handle func(context.Context, *attempt) error, middleware []Middleware) worker.Handler {
-	return func(ctx context.Context, t worker.Task) ([]byte, error) {
-		a := newAttempt(kind, t)
-		ctx, stop := newAttemptContext(ctx, t, a)
-		defer stop()
+func withMiddleware(handle handler, middleware []Middleware) handler {
+	return func(ctx context.Context, a *attempt) error {
 		next := Next(func(ctx context.Context) error { return callWithRecover(ctx, a, handle) })
 		for _, wrap := range slices.Backward(middleware) {
 			inner := next
@@ -87,7 +86,17 @@ func wrapHandler(kind string, handle func(context.Context, *attempt) error, midd
 				return callWithRecover(ctx, a, func(ctx context.Context, a *attempt) error { return wrap(ctx, a.info, inner) })
 			}
 		}
-		if err := next(ctx); err != nil {
+		return next(ctx)
+	}
+}
+
+// nativeHandler adapts a handler to the worker package.
+func nativeHandler(kind string, handle handler) worker.Handler {
+	return func(ctx context.Context, t worker.Task) ([]byte, error) {
+		a := newAttempt(kind, t)
+		ctx, stop := newAttemptContext(ctx, t, a)
+		defer stop()
+		if err := handle(ctx, a); err != nil {
 			return nil, err
 		}
 		return nil, t.SetResult(a.result)

@@ -16,8 +16,9 @@ import (
 // An Array is a submitted job array: one task with many elements, which run independently. A
 // million elements cost the server little more than one task.
 type Array[A, R any] struct {
-	kind  *Kind[A, R]
-	array *submit.Array
+	kind *Kind[A, R]
+	c    *Client
+	ref  taskRef
 }
 
 // SubmitArray submits a job array that runs the handler once for each element of args, up to ten
@@ -31,11 +32,12 @@ func (k *Kind[A, R]) SubmitArray(ctx context.Context, c *Client, args []A, optio
 		return nil, err
 	}
 	e := submit.Elements{Values: blocks}
-	submitted, err := submitterFor[*submit.Array](ctx, c).Submit(ctx, spec, e, func(s task.Spec) (*submit.Array, error) { return c.tasks.SubmitArray(ctx, s, e) })
+	children, via := c.submitter(ctx)
+	submitted, err := children.Submit(ctx, spec, e, func(s task.Spec) (taskRef, error) { return via.submitArray(ctx, s, e) })
 	if err != nil {
 		return nil, fmt.Errorf("mw: submit %s: %w", k.name, err)
 	}
-	return &Array[A, R]{k, submitted}, nil
+	return &Array[A, R]{k, c, submitted}, nil
 }
 
 // arraySpec returns the spec of an array, and the data of its values znodes.
@@ -62,22 +64,22 @@ func (k *Kind[A, R]) Array(ctx context.Context, c *Client, id string) (*Array[A,
 	if err != nil {
 		return nil, fmt.Errorf("mw: %w", err)
 	}
-	found, err := c.tasks.Array(ctx, parsed)
+	found, err := c.lookups(ctx).findArray(ctx, parsed)
 	if err != nil {
 		return nil, fmt.Errorf("mw: %w", err)
 	}
-	return &Array[A, R]{k, found}, nil
+	return &Array[A, R]{k, c, found}, nil
 }
 
 // ID returns the array's task ID, such as "task-0000000042". [Kind.Array] and the mw command accept
 // it.
-func (a *Array[A, R]) ID() string { return string(a.array.ID()) }
+func (a *Array[A, R]) ID() string { return string(a.ref.ID) }
 
 // Progress returns the number of finished elements and the total number of elements. It returns
 // an error if the array has been removed or has moved to the history.
 func (a *Array[A, R]) Progress(ctx context.Context) (ended, all int, err error) {
-	all = a.array.Spec.Array.Count
-	counts, err := a.array.Counts(ctx)
+	all = a.ref.shape.Count
+	counts, err := a.c.transportOf(ctx, a.ref).counts(ctx, a.ref)
 	if err != nil {
 		return 0, all, fmt.Errorf("mw: %w", err)
 	}
@@ -87,7 +89,7 @@ func (a *Array[A, R]) Progress(ctx context.Context) (ended, all int, err error) 
 // Cancel cancels all unfinished elements and waits until the cancellation is recorded. The error
 // wraps [ErrEnded] if all elements had already finished.
 func (a *Array[A, R]) Cancel(ctx context.Context) error {
-	if err := a.array.Cancel(ctx); err != nil {
+	if err := a.c.transportOf(ctx, a.ref).cancel(ctx, a.ref); err != nil {
 		return fmt.Errorf("mw: %w", err)
 	}
 	return nil
@@ -100,17 +102,12 @@ func (a *Array[A, R]) Results(ctx context.Context) iter.Seq2[R, error] {
 	return func(yield func(R, error) bool) {
 		var none R
 		fail := func(err error) { yield(none, fmt.Errorf("mw: results of %s %s: %w", a.kind.name, a.ID(), err)) }
-		if _, err := a.array.Wait(ctx); err != nil {
+		via := a.c.transportOf(ctx, a.ref)
+		if _, err := via.wait(ctx, a.ref); err != nil {
 			fail(err)
 			return
 		}
-		progress, err := a.array.Progress(ctx)
-		if err != nil {
-			fail(err)
-			return
-		}
-		all := []array.Range{{First: 0, Last: a.array.Spec.Array.Count - 1}}
-		err = a.array.Rows(ctx, progress, all, func(r submit.Row) error {
+		err := via.rows(ctx, a.ref, func(r submit.Row) error {
 			if !yield(a.result(r)) {
 				return errStopIteration
 			}
@@ -135,7 +132,7 @@ func (a *Array[A, R]) result(r submit.Row) (result R, err error) {
 		last = *r.Record
 		last.Result, last.ResultBytes = r.Result, 0
 	}
-	id := a.ID() + "." + strconv.Itoa(a.array.Spec.Array.Number(r.Position))
+	id := a.ID() + "." + strconv.Itoa(a.ref.shape.Number(r.Position))
 	if r.Status != task.StatusDone {
 		return result, &TaskError{
 			Kind: a.kind.name, ID: id, Status: State(r.Status), Attempts: max(last.Charged, 1), Message: last.Error, Stack: string(last.Stderr),

@@ -61,18 +61,7 @@ func (c *Client) setSchedule(ctx context.Context, name string, times Times, sche
 			return fmt.Errorf("mw: schedule %s: %w: use time.LoadLocation", name, err)
 		}
 	}
-	spec.Owner = c.tasks.Caller(ctx).Owner(spec.Owner)
-	schedule.Spec = task.InlineSpec(spec.WithRequires().Encode())
-	_, _, err = c.tasks.SetSchedule(ctx, name, func(s *task.Schedule, _ bool) error {
-		updated := schedule
-		if s.Cron == updated.Cron && s.Zone == updated.Zone {
-			updated.Last = s.Last
-		}
-		updated.Paused, updated.Task = s.Paused, s.Task
-		*s = updated
-		return nil
-	})
-	if err != nil {
+	if err := c.transport(ctx).putSchedule(ctx, name, schedule, spec); err != nil {
 		return fmt.Errorf("mw: %w", err)
 	}
 	return nil
@@ -81,7 +70,7 @@ func (c *Client) setSchedule(ctx context.Context, name string, times Times, sche
 // DeleteSchedule deletes a schedule. Tasks that the schedule has already submitted are not
 // affected. The error wraps [ErrNoSchedule] if the schedule does not exist.
 func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
-	if err := c.tasks.DeleteSchedule(ctx, name); err != nil {
+	if err := c.lookups(ctx).deleteSchedule(ctx, name); err != nil {
 		return fmt.Errorf("mw: %w", err)
 	}
 	return nil

@@ -27,7 +27,8 @@ func SecretValue(ctx context.Context, name string) string {
 	return ""
 }
 
-// SetSecret creates or replaces a shared secret, like "mw secret set". Every task can request it.
+// SetSecret creates or replaces a secret, like "mw secret set". With a token, the secret is private to the
+// token's owner. Otherwise it is shared, and every task can request it.
 func (c *Client) SetSecret(ctx context.Context, name, value string) error {
-	return c.tasks.SetSecret(ctx, name, value)
+	return c.lookups(ctx).setSecret(ctx, name, value)
 }

@@ -86,11 +86,12 @@ func (k *Kind[A, R]) Submit(ctx context.Context, c *Client, args A, options ...O
 	if err != nil {
 		return nil, err
 	}
-	h, err := submitterFor[*submit.Handle](ctx, c).Submit(ctx, spec, submit.Elements{}, func(s task.Spec) (*submit.Handle, error) { return c.submitOne(ctx, s) })
+	children, via := c.submitter(ctx)
+	ref, err := children.Submit(ctx, spec, submit.Elements{}, func(s task.Spec) (taskRef, error) { return via.submit(ctx, s) })
 	if err != nil {
 		return nil, fmt.Errorf("mw: submit %s: %w", k.name, err)
 	}
-	return &Task[A, R]{kind: k, c: c, handle: h}, nil
+	return &Task[A, R]{kind: k, c: c, ref: ref}, nil
 }
 
 // SubmitMany submits one task for each element of args, in batches of about 100 per transaction. It
@@ -110,13 +111,14 @@ func (k *Kind[A, R]) SubmitMany(ctx context.Context, c *Client, args []A, option
 			specs[i].Key += "/" + strconv.Itoa(i)
 		}
 	}
-	handles, err := submitterFor[*submit.Handle](ctx, c).SubmitMany(ctx, specs,
-		func(all []task.Spec) ([]*submit.Handle, error) { return c.submitAll(ctx, all) },
-		func(s task.Spec) (*submit.Handle, error) { return c.submitOne(ctx, s) })
+	children, via := c.submitter(ctx)
+	refs, err := children.SubmitMany(ctx, specs,
+		func(all []task.Spec) ([]taskRef, error) { return via.submitMany(ctx, all) },
+		func(s task.Spec) (taskRef, error) { return via.submit(ctx, s) })
 	tasks := make([]*Task[A, R], len(args))
-	for i, h := range handles {
-		if h != nil {
-			tasks[i] = &Task[A, R]{kind: k, c: c, handle: h}
+	for i, ref := range refs {
+		if ref.ID != "" {
+			tasks[i] = &Task[A, R]{kind: k, c: c, ref: ref}
 		}
 	}
 	if err != nil {
@@ -159,7 +161,7 @@ func (k *Kind[A, R]) Task(c *Client, id string) (*Task[A, R], error) {
 	if err != nil {
 		return nil, fmt.Errorf("mw: %w", err)
 	}
-	return &Task[A, R]{kind: k, c: c, handle: c.tasks.Handle(parsed), fromID: true}, nil
+	return &Task[A, R]{kind: k, c: c, ref: c.refOf(parsed), fromID: true}, nil
 }
 
 // Tasks yields the tasks of this kind that are in one of the given states, newest first. Without
@@ -174,7 +176,7 @@ func (k *Kind[A, R]) Tasks(ctx context.Context, c *Client, states ...State) iter
 		q.States = append(q.States, string(s))
 	}
 	return func(yield func(*Task[A, R], error) bool) {
-		for t, err := range c.tasks.All(ctx, q) {
+		for t, err := range c.lookups(ctx).list(ctx, q) {
 			if err != nil {
 				yield(nil, fmt.Errorf("mw: tasks of %s: %w", k.name, err))
 				return
@@ -182,7 +184,7 @@ func (k *Kind[A, R]) Tasks(ctx context.Context, c *Client, states ...State) iter
 			if t.Spec.Handler != k.name && !t.SpecGone { // Skip shell commands that have the same name as this kind.
 				continue
 			}
-			found := &Task[A, R]{kind: k, c: c, handle: c.tasks.Handle(t.ID)}
+			found := &Task[A, R]{kind: k, c: c, ref: c.refOf(t.ID)}
 			if !t.Ended.IsZero() {
 				found.final = &t
 			}

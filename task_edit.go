@@ -24,7 +24,7 @@ func (t *Task[A, R]) Edit(ctx context.Context, options ...Option) error {
 	}
 	e, err := editOf(options)
 	if err == nil {
-		err = t.handle.Edit(ctx, e)
+		err = t.c.transportOf(ctx, t.ref).edit(ctx, t.ref, e)
 	}
 	if err != nil {
 		return fmt.Errorf("mw: %w", err)

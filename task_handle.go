@@ -56,21 +56,21 @@ var (
 
 // A Task is a handle for a submitted task. It is safe for concurrent use.
 type Task[A, R any] struct {
-	kind   *Kind[A, R]
-	c      *Client
-	handle *submit.Handle
-	final  *submit.Task // the final record, if [Kind.Tasks] listed the task as finished
+	kind  *Kind[A, R]
+	c     *Client
+	ref   taskRef
+	final *submit.Task // the final record, if [Kind.Tasks] listed the task as finished
 	// fromID is true if [Kind.Task] created the handle from an ID. The task's actual kind may then
 	// differ from the handle's kind.
 	fromID bool
 }
 
 // ID returns the task's ID, such as "task-0000000042". [Kind.Task] and the mw command accept it.
-func (t *Task[A, R]) ID() string { return string(t.handle.ID()) }
+func (t *Task[A, R]) ID() string { return string(t.ref.ID) }
 
 // Found reports whether Submit returned an existing task with the same [Key] instead of creating
 // one.
-func (t *Task[A, R]) Found() bool { return t.handle.Joined() }
+func (t *Task[A, R]) Found() bool { return t.ref.Joined }
 
 // Wait blocks until the task has finished and returns its result. It keeps waiting through server
 // outages and failovers. If the final state is not [Done], the error is a [*TaskError].
@@ -78,7 +78,7 @@ func (t *Task[A, R]) Wait(ctx context.Context) (result R, err error) {
 	if err := t.checkKind(ctx); err != nil {
 		return result, err
 	}
-	r, err := t.handle.Wait(ctx)
+	r, err := t.c.transportOf(ctx, t.ref).wait(ctx, t.ref)
 	if err != nil {
 		return result, fmt.Errorf("mw: %w", err)
 	}
@@ -88,7 +88,7 @@ func (t *Task[A, R]) Wait(ctx context.Context) (result R, err error) {
 			Message: r.Last.Error, Stack: string(r.Last.Stderr),
 		}
 	}
-	if r.Last, err = t.handle.LoadResult(ctx, r.Last); err == nil {
+	if r.Last, err = t.c.transportOf(ctx, t.ref).loadResult(ctx, t.ref, r.Last); err == nil {
 		err = decodeResult(t.kind.codec, r.Last, &result)
 	}
 	if err != nil {
@@ -124,7 +124,7 @@ func (t *Task[A, R]) Cancel(ctx context.Context) error {
 	if err := t.checkKind(ctx); err != nil {
 		return err
 	}
-	if err := t.handle.Cancel(ctx); err != nil {
+	if err := t.c.transportOf(ctx, t.ref).cancel(ctx, t.ref); err != nil {
 		return fmt.Errorf("mw: %w", err)
 	}
 	return nil
@@ -188,6 +188,9 @@ func (t *Task[A, R]) Args(ctx context.Context) (args A, err error) {
 		err = errors.New("the arguments were discarded: the history keeps only short arguments")
 	}
 	if err == nil {
+		current.Spec.Payload, err = t.c.transportOf(ctx, t.ref).payload(ctx, current)
+	}
+	if err == nil {
 		err = decodeArgs(t.kind.codec, current.Spec.Payload, &args)
 	}
 	if err != nil {
@@ -201,7 +204,7 @@ func (t *Task[A, R]) read(ctx context.Context) (submit.Task, error) {
 	if t.final != nil {
 		return *t.final, nil
 	}
-	current, _, err := t.c.tasks.Task(ctx, t.handle.ID())
+	current, err := t.c.transportOf(ctx, t.ref).read(ctx, t.ref.ID)
 	if err != nil {
 		return current, fmt.Errorf("mw: %w", err)
 	}
@@ -232,16 +235,12 @@ func (t *Task[A, R]) Retry(ctx context.Context) (*Task[A, R], error) {
 	if err != nil {
 		return nil, err
 	}
-	spec, err := current.Repeat()
-	if current.Ended.IsZero() {
-		err = ErrNotEnded
+	ref, err := taskRef{}, ErrNotEnded
+	if !current.Ended.IsZero() {
+		ref, err = t.c.transportOf(ctx, t.ref).retry(ctx, current)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("mw: retry %s %s: %w", t.kind.name, t.ID(), err)
 	}
-	h, err := t.c.tasks.Resubmit(ctx, current.Spec, spec, submit.Elements{})
-	if err != nil {
-		return nil, fmt.Errorf("mw: retry %s %s: %w", t.kind.name, t.ID(), err)
-	}
-	return &Task[A, R]{kind: t.kind, c: t.c, handle: h}, nil
+	return &Task[A, R]{kind: t.kind, c: t.c, ref: ref}, nil
 }

@@ -17,7 +17,8 @@ import (
 
 // WorkerConfig configures a [Worker]. The zero value of a field selects its default.
 type WorkerConfig struct {
-	// Client supplies the connection settings. The worker opens its own connection. Required.
+	// Client supplies the connection settings. The worker opens its own connection. If the client has a
+	// URL, its token needs the role worker. Required.
 	Client *Client
 
 	// Mux holds the worker's handlers. Required.
@@ -59,11 +60,27 @@ func (w *Worker) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	handlers, err := w.cfg.Mux.wrapped()
+	if err != nil {
+		return err
+	}
+	if w.cfg.Client.isRemote {
+		return w.runRemote(ctx, cfg, handlers)
+	}
+	cfg.Handlers = make(map[string]worker.Handler, len(handlers))
+	for kind, handle := range handlers {
+		cfg.Handlers[kind] = nativeHandler(kind, handle)
+	}
 	inner, remove, err := openWorker(cfg)
 	if err != nil {
 		return fmt.Errorf("mw: %w", err)
 	}
 	defer remove()
+	return w.runGracefully(ctx, inner.Run)
+}
+
+// runGracefully drains a worker when ctx is done, and stops it after the grace period.
+func (w *Worker) runGracefully(ctx context.Context, run func(ctx context.Context, drain <-chan struct{}) error) error {
 	drain := make(chan struct{})
 	working, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
@@ -84,7 +101,7 @@ func (w *Worker) Run(ctx context.Context) error {
 		case <-done:
 		}
 	})
-	if err := inner.Run(working, drain); err != nil && !errors.Is(err, ErrStopping) {
+	if err := run(working, drain); err != nil && !errors.Is(err, ErrStopping) {
 		return fmt.Errorf("mw: %w", err)
 	}
 	return nil
@@ -129,8 +146,7 @@ func (w *Worker) config() (worker.Config, error) {
 	if w.cfg.Client == nil {
 		return cfg, errors.New("mw: the worker has no Client")
 	}
-	var err error
-	if cfg.Handlers, err = w.cfg.Mux.workerHandlers(); err != nil {
+	if err := w.cfg.Client.workerErr; err != nil {
 		return cfg, err
 	}
 	// Set Leave: results are stored on the server, so a stopping worker need not keep running to

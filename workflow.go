@@ -143,14 +143,12 @@ func (w *Workflow) Submit(ctx context.Context, c *Client, options ...Option) (*W
 	}
 	// The handle is the only way to reach the steps, so this rules out the fallback for older masters.
 	spec.Requires = append(spec.Requires, task.WordWorkflow)
-	h, err := submitterFor[*submit.Handle](ctx, c).Submit(ctx, spec, submit.Elements{}, func(s task.Spec) (*submit.Handle, error) {
-		h, _, err := c.tasks.SubmitWorkflow(ctx, s)
-		return h, err
-	})
+	children, via := c.submitter(ctx)
+	ref, err := children.Submit(ctx, spec, submit.Elements{}, func(s task.Spec) (taskRef, error) { return via.submitWorkflow(ctx, s) })
 	if err != nil {
 		return nil, fmt.Errorf("mw: submit %s: %w", w.name, err)
 	}
-	return &WorkflowRun{c, h}, nil
+	return &WorkflowRun{c, ref}, nil
 }
 
 // Schedule is like [Kind.Schedule], but the master submits the whole workflow at each time. With

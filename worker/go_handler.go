@@ -296,6 +296,11 @@ func (d *retryError) Unwrap() error { return d.err }
 
 func (d *retryError) Is(target error) bool { return target == ErrSnoozed && d.snoozed }
 
+// RetryPolicy returns the override. The remote worker of package mw calls it through an interface.
+func (d *retryError) RetryPolicy() (permanent, snoozed bool, delay time.Duration) {
+	return d.permanent, d.snoozed, d.delay
+}
+
 // record copies the retry override into the attempt record, where [task.Spec.Conclude] reads it.
 func (d *retryError) record(r *task.Attempt) {
 	r.Permanent, r.Again = d.permanent, task.Duration(d.delay)

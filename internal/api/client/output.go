@@ -22,6 +22,15 @@ func (c *Client) ResultValue(ctx context.Context, id task.ID) (value []byte, err
 	return value, err
 }
 
+// Payload returns the argument of a handler's task.
+func (c *Client) Payload(ctx context.Context, id task.ID) (value []byte, err error) {
+	err = download(ctx, c, api.GetPayload, api.ValueRequest{TaskPath: api.TaskPath{ID: id}}, func(body io.Reader) (err error) {
+		value, err = io.ReadAll(body)
+		return err
+	})
+	return value, err
+}
+
 // Progress implements [ops.Waiter].
 func (c *Client) Progress(ctx context.Context, ref ops.Ref) (task.Progress, error) {
 	return call(ctx, c, api.GetProgress, api.NewRefQuery(ref))

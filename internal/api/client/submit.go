@@ -119,6 +119,9 @@ func (c *Client) ResolveSubmit(ctx context.Context, unknown *submit.UnknownError
 	return slices.DeleteFunc(s.refs, func(r ops.Ref) bool { return r.ID == "" }), nil
 }
 
+// ForgetSubmit releases an interrupted submit that the caller will not pass to [Client.ResolveSubmit].
+func (c *Client) ForgetSubmit(unknown *submit.UnknownError) { c.interrupted.Delete(unknown) }
+
 func keyExpires(s task.Spec) bool { return s.Unique || s.KeyFor > 0 }
 
 // claim marks a task as created by this call, unless the caller supplied its key. A repeated request

@@ -11,8 +11,8 @@ type Credential struct {
 	URL   string // the masters' addresses, separated by commas
 	CA    string // PEM certificates to trust in addition to the system's CAs
 
-	// Cluster is the connect string or the URL with which the attempt's worker is configured. A client of
-	// another cluster must not use the credential.
+	// Cluster identifies the connection settings of the attempt's worker. A client with other settings
+	// must not use the credential.
 	Cluster string
 }
 

@@ -16,7 +16,7 @@ const sharedByRoles = "internal/policy/parent internal/data/blobstore internal/s
 // follows the rules of PKG. Any package may import a utility under internal/; see [isUtility].
 var importRules = []struct{ packages, mayImport, reason string }{
 	// The library, the master, the worker and the client.
-	{".", "submit worker coordinator access task/... internal/policy/workflow internal/policy/retries internal/store/lookup internal/policy/parent internal/ops/children", "the library is built on the client and the worker"},
+	{".", "submit worker coordinator access task/... internal/policy/workflow internal/policy/retries internal/store/lookup internal/policy/parent internal/ops/children internal/ops internal/api internal/api/client internal/api/runner", "the library is built on the client and the worker"},
 	{"master/...", "master/... internal/policy/placement " + sharedByRoles, "roles import neither each other nor the server"},
 	{"submit/...", "submit/... internal/security/audit internal/policy/placement " + sharedByRoles, "roles import neither each other nor the server"},
 	{"worker/...", "worker/... internal/store/finish internal/launch/container internal/launch/step internal/store/endpoints " + sharedByRoles, "roles import neither each other nor the server"},
@@ -61,7 +61,7 @@ var restrictedImports = []struct{ importPath, importedBy, reason string }{
 	{"github.com/minio/minio-go/v7", "internal/data/blob/s3/...", "the S3 back end wraps the S3 client"},
 	{module + "/internal/data/blob/s3", "cmd/mw internal/data/blob/s3/s3test", "a program that imports only package mw must not link S3"},
 	{"time/tzdata", "cmd/mw", "each program decides whether to embed the time zone database"},
-	{module + "/internal/ops", "cmd/... web top internal/...", "operations are for front ends"},
+	{module + "/internal/ops", ". cmd/... web top internal/...", "operations are for front ends"},
 	{module + "/zkserver/certs/certstest", "", "only tests may generate certificates"},
 }
 
@@ -95,7 +95,7 @@ func TestLibraryLinksNeitherServerNorWebUI(t *testing.T) {
 	visited := make(map[string]bool)
 	var visit func(dir, chain string)
 	visit = func(dir, chain string) {
-		if matches(dir, "zkserver/... web/...") && !matches(dir, "zkserver/wire/...") {
+		if matches(dir, "zkserver/... web/... master/... internal/api/server internal/api/webui internal/data/blob/s3") && !matches(dir, "zkserver/wire/...") {
 			t.Errorf("package mw links %s: %s", dir, chain)
 			return
 		}

@@ -1,0 +1,33 @@
+package client
+
+import (
+	"context"
+
+	"github.com/mwqueue/mw/internal/api"
+)
+
+// RegisterWorker registers a remote worker.
+func (c *Client) RegisterWorker(ctx context.Context, r api.WorkerRequest) (api.WorkerLease, error) {
+	return call(ctx, c, api.RegisterWorker, api.Body[api.WorkerRequest]{Body: r})
+}
+
+// SendHeartbeat renews a remote worker's lease.
+func (c *Client) SendHeartbeat(ctx context.Context, instance string, h api.Heartbeat) (api.DrainState, error) {
+	return call(ctx, c, api.SendHeartbeat, named(instance, h))
+}
+
+// FetchJobs waits for a remote worker's new jobs and cancellations.
+func (c *Client) FetchJobs(ctx context.Context, instance string, f api.Fetch) (api.Fetched, error) {
+	return call(ctx, c, api.FetchJobs, named(instance, f))
+}
+
+// ReportJob records the outcome of a remote worker's job.
+func (c *Client) ReportJob(ctx context.Context, instance string, r api.JobReport) error {
+	_, err := call(ctx, c, api.ReportJobs, named(instance, api.Reports{Reports: []api.JobReport{r}}))
+	return err
+}
+
+// DeregisterWorker removes a remote worker that has reported all of its jobs.
+func (c *Client) DeregisterWorker(ctx context.Context, instance string) error {
+	return do(ctx, c, api.DeregisterWorker, api.Name{Name: instance})
+}

@@ -1,0 +1,157 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/api/client"
+	"github.com/mwqueue/mw/internal/policy/parent"
+	"github.com/mwqueue/mw/internal/syntax/mask"
+	"github.com/mwqueue/mw/task"
+)
+
+// slotWait is how long a job waits for a slot before it is returned to the master.
+const slotWait = time.Second
+
+// A Job is an attempt that the worker has received.
+type Job struct {
+	api.Job
+	Instance string
+
+	worker   *instance
+	received time.Time
+	mask     *mask.Masker
+	cancel   context.CancelCauseFunc
+	start    chan struct{} // closed when the job gets its slots
+	progress atomic.Pointer[task.Progress]
+
+	// The instance's lock protects these fields.
+	waiting  bool
+	stopping bool
+}
+
+func newJob(i *instance, description api.Job, cancel context.CancelCauseFunc) *Job {
+	return &Job{
+		Job: description, Instance: i.name, worker: i, received: time.Now(), cancel: cancel, waiting: true,
+		mask: mask.New(slices.Collect(maps.Values(description.Secrets))), start: make(chan struct{}),
+	}
+}
+
+// Report publishes the job's progress with the next heartbeat.
+func (j *Job) Report(part float64, text string) { j.progress.Store(new(task.NewProgress(part, text))) }
+
+// Identity implements [parent.Host].
+func (j *Job) Identity() (parent.Adoption, string) {
+	a := parent.Adoption{Parent: j.Task, Depth: min(j.Depth+1, task.MaxDepth), First: j.Attempt == 1 && j.Index == nil}
+	if j.Index != nil {
+		a.Parent += task.ID("." + strconv.Itoa(*j.Index))
+	}
+	return a, j.IdempotencyKey
+}
+
+// SetLending implements [parent.Host].
+func (j *Job) SetLending(lending bool) {
+	i := j.worker
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if lending {
+		i.lent += j.slots()
+		i.refetch()
+	} else {
+		i.lent -= j.slots()
+	}
+	i.assignSlotsLocked()
+	i.requestHeartbeat()
+}
+
+func (j *Job) slots() int { return min(max(1, j.CPUs), j.worker.Registration.Slots) }
+
+// serve runs the job when it has a slot, and reports it.
+func (j *Job) serve(ctx context.Context) {
+	defer j.cancel(nil)
+	i, report := j.worker, api.JobReport{Outcome: "returned"}
+	select {
+	case <-j.start:
+		report = j.run(ctx)
+	case <-ctx.Done():
+	case <-time.After(slotWait):
+	}
+	i.mu.Lock()
+	if !j.waiting {
+		i.busy -= j.slots()
+	}
+	if j.waiting = false; j.stopping { // The fetch in flight does not wait for this job's report.
+		i.refetch()
+	}
+	i.assignSlotsLocked()
+	i.mu.Unlock()
+
+	i.retry(i.live, func() error {
+		report.ID = j.ID
+		err := i.Client.ReportJob(i.live, i.name, report)
+		if errors.Is(err, client.ErrProxyLimit) {
+			report = api.JobReport{Outcome: "failed", Permanent: true, Error: "cannot report the outcome: " + err.Error()}
+		}
+		return err
+	})
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.jobs = slices.DeleteFunc(i.jobs, func(other *Job) bool { return other == j })
+}
+
+// run calls the handler.
+func (j *Job) run(ctx context.Context) api.JobReport {
+	started := time.Now()
+	deadline, overdue := j.deadline(started)
+	if !deadline.IsZero() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadlineCause(ctx, deadline, ErrTimedOut)
+		defer cancel()
+	}
+	attempt := parent.NewAttempt(j)
+	defer attempt.End()
+	r, done := api.JobReport{Outcome: "failed", Error: "the handler called runtime.Goexit"}, make(chan struct{})
+	go func() {
+		defer close(done)
+		r = j.worker.Handle(leaseContext{parent.With(ctx, attempt), j}, j)
+	}()
+	<-done
+	if cause := context.Cause(ctx); cause != nil && r.Outcome != "done" {
+		outcomes := map[error]string{ErrTimedOut: overdue, ErrCancelled: "cancelled", ErrStopping: "interrupted", ErrLost: "interrupted"}
+		r.Outcome, r.Permanent, r.RetryAfter = outcomes[cause], false, 0
+	}
+	r.Took = api.Duration(time.Since(started))
+	r.Result, r.Stderr, r.Error = j.mask.Bytes(r.Result), j.mask.Bytes(r.Stderr), string(j.mask.Bytes([]byte(r.Error)))
+	return r
+}
+
+// deadline returns the time at which the job must stop, if there is one, and the outcome in that case.
+func (j *Job) deadline(started time.Time) (_ time.Time, outcome string) {
+	timeout, expiry := started.Add(seconds(j.Timeout)), j.received.Add(seconds(j.ExpiresIn))
+	switch {
+	case j.ExpiresIn != 0 && (j.Timeout == 0 || expiry.Before(timeout)):
+		return expiry, "expired"
+	case j.Timeout != 0:
+		return timeout, "timed_out"
+	}
+	return time.Time{}, ""
+}
+
+// A leaseContext checks the lease against the clock, because the timers of a paused process fire late.
+type leaseContext struct {
+	context.Context
+	job *Job
+}
+
+func (c leaseContext) Err() error {
+	if time.Now().After(*c.job.worker.expires.Load()) {
+		c.job.cancel(ErrLost)
+	}
+	return c.Context.Err()
+}

@@ -1,0 +1,72 @@
+// Package runner is the worker's side of the protocol in docs/reference/remote-workers.md. The Go library uses it
+// to run handlers with only a URL and a token.
+//
+// Each registration has one goroutine for heartbeats, one for fetches, and one for each job. A job sends its own
+// report, so a result that waits for the blob store delays no other job.
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/api/client"
+	"github.com/rs/zerolog"
+)
+
+// These errors are the causes with which a job's context is cancelled.
+var (
+	ErrCancelled = errors.New("mw: the task was cancelled")
+	ErrTimedOut  = errors.New("mw: the task has timed out")
+	ErrStopping  = errors.New("mw: the worker is shutting down")
+	ErrLost      = errors.New("mw: the worker has lost its claim on the task")
+)
+
+// A Worker runs the jobs of a remote worker.
+type Worker struct {
+	Client       *client.Client
+	Registration api.WorkerRequest // Slots must be positive.
+	Log          zerolog.Logger
+
+	// Handle runs a job. The worker adds the ID and the run time to the report. It replaces the outcome of a
+	// job that does not succeed after its context was cancelled.
+	Handle func(ctx context.Context, j *Job) api.JobReport
+}
+
+// Run runs jobs until the drain channel is closed and all jobs are reported. When ctx is done, it interrupts
+// the jobs. It waits through outages, and returns an error only if the cluster rejects the worker.
+func (w Worker) Run(ctx context.Context, drain <-chan struct{}) error {
+	accepting, stopAccepting := context.WithCancel(ctx)
+	defer stopAccepting()
+	go func() {
+		select {
+		case <-drain:
+			stopAccepting()
+		case <-accepting.Done():
+		}
+	}()
+	for pause := newBackoff(); accepting.Err() == nil; _ = pause.Wait(accepting) {
+		lease, err := w.Client.RegisterWorker(accepting, w.Registration)
+		if err != nil {
+			if accepting.Err() == nil && !errors.Is(err, coordinator.ErrUnknownOutcome) {
+				return fmt.Errorf("register the worker: %w", err)
+			}
+			continue
+		}
+		w.Log.Info().Str("worker", lease.Instance).Msg("worker registered")
+		if err := newInstance(w, lease).run(ctx, accepting); !errors.Is(err, api.ErrLeaseExpired) {
+			return err
+		}
+		w.Log.Warn().Str("worker", lease.Instance).Msg("the lease has expired; the running tasks were stopped")
+	}
+	return nil
+}
+
+func newBackoff() coordinator.Backoff {
+	return coordinator.Backoff{First: 50 * time.Millisecond, Most: time.Second}
+}
+
+func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
