@@ -170,7 +170,7 @@ func connectString(cfg coordinator.Config) string { return strings.Join(cfg.Serv
 // the client keep running, because they have their own connections.
 func (c *Client) Close() error {
 	if c.api != nil {
-		return c.api.Close()
+		return c.api.Abort()
 	}
 	c.attempts.close()
 	return c.tasks.Close()

@@ -148,6 +148,6 @@ func (a *attemptClients) close() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, api := range a.clients {
-		api.Close()
+		api.Abort()
 	}
 }

@@ -18,10 +18,11 @@ func BenchmarkHandler(b *testing.B) {
 	mux := NewMux()
 	Define[args, int]("area").Handle(mux, func(ctx context.Context, a args) (int, error) { return a.Width * a.Height, ctx.Err() })
 	mux.Use(func(ctx context.Context, _ Info, next Next) error { return next(ctx) })
-	handlers, err := mux.workerHandlers()
+	handlers, err := mux.wrapped()
 	if err != nil {
 		b.Fatal(err)
 	}
+	area := nativeHandler("area", handlers["area"])
 	ctx, cancel := context.WithCancel(b.Context())
 	defer cancel()
 	for _, timeout := range []time.Duration{0, time.Hour} {
@@ -32,7 +33,7 @@ func BenchmarkHandler(b *testing.B) {
 		b.Run("timeout "+timeout.String(), func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				if _, err := handlers["area"](ctx, t); err != nil {
+				if _, err := area(ctx, t); err != nil {
 					b.Fatal(err)
 				}
 			}

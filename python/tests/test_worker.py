@@ -131,10 +131,11 @@ def test_start_up_errors(mw_dev, tmp_path, module, token, message):
     assert done.returncode == 1 and done.stderr.startswith("mwqueue: ") and message in done.stderr, done.stderr
 
 
-def test_user_and_worker_tokens(mw_dev, mw_client, queue):
+@pytest.mark.parametrize("task_token", ["", "mwt_unknown"])
+def test_tasks_submit_with_their_attempt_tokens(mw_dev, mw_client, queue, task_token):
     user, worker = (
         mw_client.request("POST", "/v1/tokens", {"name": queue + role, "role": role})["token"]
         for role in ("user", "worker")
     )
-    with Worker(["tasks", "-q", queue], {**mw_dev.env, "MW_TOKEN": user, "MW_WORKER_TOKEN": worker}):
+    with Worker(["tasks", "-q", queue], {**mw_dev.env, "MW_TOKEN": task_token, "MW_WORKER_TOKEN": worker}):
         assert tasks.delegate.using(mw.Client(mw_dev.url, user)).options(queue=queue).submit(queue).result() == 2

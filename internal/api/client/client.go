@@ -11,6 +11,7 @@
 package client
 
 import (
+	"context"
 	"crypto/tls"
 	"fmt"
 	"net"
@@ -49,6 +50,8 @@ type Client struct {
 	cfg   Config
 	bases []string
 	http  *http.Client
+	life  context.Context // is cancelled by Abort
+	abort context.CancelFunc
 
 	current      atomic.Int64 // selects the URL of the next request
 	outageLogged atomic.Bool
@@ -66,6 +69,7 @@ var (
 // New returns a client. It does not connect.
 func New(cfg Config) (*Client, error) {
 	c := &Client{cfg: cfg}
+	c.life, c.abort = context.WithCancel(context.Background())
 	for text := range strings.SplitSeq(cfg.URL, ",") {
 		u, err := url.Parse(strings.TrimSpace(text))
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
@@ -87,6 +91,26 @@ func New(cfg Config) (*Client, error) {
 	// A redirect would turn a POST into a GET, which could then succeed without doing anything.
 	c.http = &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	return c, nil
+}
+
+// WithToken returns a client that shares the connections and the lifetime of c, but sends another token.
+func (c *Client) WithToken(token string) *Client {
+	other := &Client{cfg: c.cfg, bases: c.bases, http: c.http, life: c.life, abort: c.abort}
+	other.cfg.Token = token
+	other.current.Store(c.current.Load())
+	return other
+}
+
+// Reopen returns an independent client with the same configuration.
+func (c *Client) Reopen() *Client {
+	other, _ := New(c.cfg) // The configuration was valid before.
+	return other
+}
+
+// Abort is like Close, but also makes all current and future calls fail.
+func (c *Client) Abort() error {
+	c.abort()
+	return c.Close()
 }
 
 // Close closes the idle connections.

@@ -26,6 +26,9 @@ const (
 
 var errSilent = errors.New("the master stopped responding")
 
+// ErrProxyLimit means that a proxy has rejected a request as too large.
+var ErrProxyLimit = errors.New("raise the proxy's limit on request bodies, such as nginx's client_max_body_size")
+
 // An outage is a failure that another attempt or another master may not have.
 type outage struct {
 	err     error
@@ -64,6 +67,8 @@ func (c *Client) retry(ctx context.Context, route api.Route, attempt func(base s
 			return err
 		case route.Once && o.unknown:
 			return fmt.Errorf("%w: %w", coordinator.ErrUnknownOutcome, o.err)
+		case c.life.Err() != nil:
+			return coordinator.ErrClosed
 		case ctx.Err() == nil:
 			last = o
 			if c.current.CompareAndSwap(at, at+1); c.outageLogged.CompareAndSwap(false, true) {
@@ -86,6 +91,7 @@ type response struct {
 	cancel  context.CancelCauseFunc
 	timer   *time.Timer
 	silence time.Duration
+	release func() bool // detaches the request from [Client.Abort]
 }
 
 func (r *response) Read(p []byte) (int, error) {
@@ -102,6 +108,9 @@ func (r *response) Close() {
 	r.timer.Stop()
 	if r.body != nil {
 		r.body.Close()
+	}
+	if r.release != nil {
+		r.release()
 	}
 	r.cancel(nil)
 }
@@ -136,6 +145,10 @@ type sizedBody interface {
 }
 
 func (c *Client) roundTrip(r *response, method, target string, header http.Header, body sizedBody) error {
+	if c.life.Err() != nil {
+		return coordinator.ErrClosed
+	}
+	r.release = context.AfterFunc(c.life, func() { r.cancel(coordinator.ErrClosed) })
 	request, err := http.NewRequestWithContext(r.ctx, method, target, body)
 	if err != nil {
 		return err
@@ -164,7 +177,7 @@ func (c *Client) roundTrip(r *response, method, target string, header http.Heade
 	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout, http.StatusTooManyRequests:
 		return &outage{err, true}
 	case http.StatusRequestEntityTooLarge:
-		return fmt.Errorf("%w: raise the proxy's limit on request bodies, such as nginx's client_max_body_size", err)
+		return fmt.Errorf("%w: %w", err, ErrProxyLimit)
 	}
 	if bytes.Contains(data, []byte("HTTPS")) && request.URL.Scheme == "http" {
 		return fmt.Errorf("%w: use https:// in the URL", err)

@@ -191,13 +191,14 @@ func (i *instance) receive(base context.Context, fetched api.Fetched) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	for _, stop := range fetched.Stop {
-		if k := slices.IndexFunc(i.jobs, func(j *Job) bool { return j.ID == stop.ID }); k >= 0 {
-			cause := ErrLost
-			if stop.Reason == "cancelled" {
-				cause = ErrCancelled
-			}
-			i.jobs[k].stopping = true
-			i.jobs[k].cancel(cause)
+		switch k := slices.IndexFunc(i.jobs, func(j *Job) bool { return j.ID == stop.ID }); {
+		case k < 0:
+		case stop.Reason == "cancelled":
+			i.jobs[k].stopLocked(ErrCancelled)
+		case i.jobs[k].finished: // The response has overtaken the acknowledgment of the job's report.
+			i.jobs = slices.Delete(i.jobs, k, k+1)
+		default:
+			i.jobs[k].stopLocked(ErrLost)
 		}
 	}
 	if i.draining || i.live.Err() != nil { // The deregistration returns the new jobs.

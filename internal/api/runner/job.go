@@ -34,6 +34,7 @@ type Job struct {
 	// The instance's lock protects these fields.
 	waiting  bool
 	stopping bool
+	finished bool
 }
 
 func newJob(i *instance, description api.Job, cancel context.CancelCauseFunc) *Job {
@@ -72,6 +73,11 @@ func (j *Job) SetLending(lending bool) {
 
 func (j *Job) slots() int { return min(max(1, j.CPUs), j.worker.Registration.Slots) }
 
+func (j *Job) stopLocked(cause error) {
+	j.stopping = true
+	j.cancel(cause)
+}
+
 // serve runs the job when it has a slot, and reports it.
 func (j *Job) serve(ctx context.Context) {
 	defer j.cancel(nil)
@@ -86,9 +92,7 @@ func (j *Job) serve(ctx context.Context) {
 	if !j.waiting {
 		i.busy -= j.slots()
 	}
-	if j.waiting = false; j.stopping { // The fetch in flight does not wait for this job's report.
-		i.refetch()
-	}
+	j.waiting, j.finished = false, true
 	i.assignSlotsLocked()
 	i.mu.Unlock()
 
@@ -103,6 +107,9 @@ func (j *Job) serve(ctx context.Context) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.jobs = slices.DeleteFunc(i.jobs, func(other *Job) bool { return other == j })
+	if j.stopping { // The report of such a job does not end the fetch in flight.
+		i.refetch()
+	}
 }
 
 // run calls the handler.

@@ -59,6 +59,7 @@ func (c *call) admitFields(ctx context.Context, spec *task.Spec) error {
 	if err := cmp.Or(admitInputs(ctx, *spec), c.verifyParent(ctx, spec), c.permitsDebounce(ctx, *spec)); err != nil {
 		return err
 	}
+	c.pinHookQueue(spec)
 	for _, hook := range []*task.Spec{spec.OnSuccess, spec.OnFailure} {
 		if hook != nil {
 			if err := c.admitFields(ctx, hook); err != nil {

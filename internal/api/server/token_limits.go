@@ -58,6 +58,14 @@ func onlyReads(route api.Route) bool {
 // permitsSpec returns an error if the spec is outside the caller's scope.
 func (c *call) permitsSpec(spec task.Spec) error { return forbidden(c.caller.Scope.Permits(spec)) }
 
+// pinHookQueue keeps the master from moving the hook of an expired task to the default queue, if that queue is
+// outside the caller's scope.
+func (c *call) pinHookQueue(spec *task.Spec) {
+	if hook := spec.OnFailure; hook != nil && hook.Queue == "" && c.caller.Scope.PermitsQueue(task.DefaultQueue) != nil {
+		hook.Queue = spec.Queue
+	}
+}
+
 // permitsEdit returns an error if an edit moves tasks out of the caller's scope.
 func (c *call) permitsEdit(e task.Edit) error {
 	if e.Queue == "" {

@@ -190,6 +190,7 @@ export interface Job {
   "id": string;
   "idempotency_key": string;
   "index"?: number;
+  "key"?: string;
   "labels"?: Record<string, string>;
   "name"?: string;
   "owner"?: string;
@@ -201,6 +202,7 @@ export interface Job {
   "step"?: string;
   "task": string;
   "timeout"?: number;
+  "token"?: string;
   "workflow"?: string;
 }
 

@@ -41,7 +41,7 @@ type Submitter[R any] struct {
 }
 
 const unverifiedWarning = "this task has a verified owner but submits without a token, so its child gets shared secrets " +
-	"instead of private secrets; a task gets a token only if a master serves the API to its worker (--api-listen)"
+	"instead of private secrets; serve the API to this worker with \"mw master --api-listen\", and submit the parent again"
 
 // Submit submits one task, array or workflow with the given function. For an array, e holds its elements.
 func (c Submitter[R]) Submit(ctx context.Context, spec task.Spec, e submit.Elements, create func(task.Spec) (R, error)) (ref R, err error) {

@@ -27,7 +27,7 @@ func TestSealCoversWhatRuns(t *testing.T) {
 	sealed := key.Seal(task.Spec{
 		Owner: "ann", Shell: "make", Env: map[string]string{"A": "<1>"}, Payload: json.RawMessage(`{ "a": 1.0 }`),
 		After: []task.After{{Task: "task-0000000001"}}, Array: &task.Array{Count: 2, Values: []int{0}},
-	}, [][]byte{[]byte("1\n2\n")})
+	}, [][]byte{[]byte("1\n2\n")}, NewTokenID("t"))
 	for change, want := range map[string]error{
 		`{}`: nil,
 		`{"key":"k","priority":3,"queue":"q","retries":2,"timeout":5,"held":true,"retry_of":"task-0000000002"}`: nil,
@@ -66,7 +66,7 @@ func TestSealCoversWhatRuns(t *testing.T) {
 			t.Errorf("the key %q verifies the seal of another key", other)
 		}
 	}
-	if Key(nil).Verify(Key(nil).Seal(sealed, nil)) == nil {
+	if Key(nil).Verify(Key(nil).Seal(sealed, nil, TokenID{})) == nil {
 		t.Error("a cluster without a key verifies a seal")
 	}
 	sum := sha256.Sum256([]byte("1\n2\n"))
@@ -77,7 +77,7 @@ func TestSealCoversWhatRuns(t *testing.T) {
 
 func TestScheduledTasksAndTheirHooksInheritTheSeal(t *testing.T) {
 	spec := task.Spec{Shell: "backup", OnSuccess: &task.Spec{Shell: "ok", Name: "named"}, OnFailure: &task.Spec{Shell: "alert"}}
-	schedule := key.SealSchedule("nightly", task.Schedule{Cron: "@daily", Spec: task.InlineSpec(spec.Encode())}, "ann")
+	schedule := key.SealSchedule("nightly", task.Schedule{Cron: "@daily", Spec: task.InlineSpec(spec.Encode())}, "ann", NewTokenID("t"))
 	run := stored(t, schedule.TaskOf("nightly"))
 	if err := key.Verify(run); err != nil || run.Owner != "ann" {
 		t.Fatalf("the scheduled task of %q: %v", run.Owner, err)
@@ -99,7 +99,7 @@ func TestScheduledTasksAndTheirHooksInheritTheSeal(t *testing.T) {
 }
 
 func TestRenewSealsOnlyTheCopyOfAVerifiedTask(t *testing.T) {
-	original := key.Seal(task.Spec{Owner: "ann", Shell: "load", After: []task.After{{Task: "task-0000000001"}}, At: time.Unix(1, 0)}, nil)
+	original := key.Seal(task.Spec{Owner: "ann", Shell: "load", After: []task.After{{Task: "task-0000000001"}}, At: time.Unix(1, 0)}, nil, NewTokenID("t"))
 	retry := original.Again("task-0000000002")
 	retry.After = []task.After{{Task: "task-0000000003"}}
 	if err := key.Verify(key.Renew(retry, original)); err != nil {

@@ -108,7 +108,7 @@ def main() -> None:
     logging.basicConfig(level=settings.log_level, format=LOG_FORMAT)
 
     async def serve() -> None:
-        # Tasks that submit other tasks use MW_TOKEN, so they do not need to inherit the worker's token.
+        # Tasks use their attempt tokens or MW_TOKEN, so they do not need to inherit the worker's token.
         login = find_login(token=os.environ.pop("MW_WORKER_TOKEN", None))
         await Supervisor(settings, Transport(login, retry_for=0)).run()
 

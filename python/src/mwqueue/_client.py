@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import functools
 import os
 import re
@@ -18,7 +19,7 @@ from ._handle import Decoder, Handle
 from ._http import Document
 from ._options import CommandOptions, Options, to_fields
 from ._outcome import decode_result
-from ._parent import current_parent
+from ._parent import current_parent, running_parent
 from ._schedules import Schedules
 
 T = TypeVar("T")
@@ -55,13 +56,31 @@ class Client:
     running `mw dev`, in that order. `url` can list several masters, separated by commas. Requests
     are retried during an outage, and raise `Unavailable` after `retry_for` seconds.
 
+    In a running task, a client without `url` and `token` acts as the task's owner.
+
     The asyncio form of each method has the prefix "a".
     """
 
     def __init__(
         self, url: str | None = None, token: str | None = None, *, ca_file: str | None = None, retry_for: float = 60
     ) -> None:
-        self._backend: Backend = HTTPBackend(find_login(url, token, ca_file), retry_for)
+        self._follows_attempt = not (url or token)
+        parent = running_parent.get() if self._follows_attempt else None
+        login = find_login(url, token, ca_file, fallback_token=parent.token if parent else "")
+        self._own_backend: Backend = HTTPBackend(login, retry_for)
+
+    @property
+    def _backend(self) -> Backend:
+        parent = running_parent.get()
+        if not (self._follows_attempt and parent and parent.token):
+            return self._own_backend
+        if self._own_backend not in parent.backends:
+            own = self._own_backend.http
+            backend = HTTPBackend(dataclasses.replace(own.login, token=parent.token), own.retry_for)
+            backend.http.pool = own.pool
+            backend.http.idle_seconds = 0.1  # Otherwise the threads of short attempts would pile up.
+            parent.backends.setdefault(self._own_backend, backend)
+        return parent.backends[self._own_backend]
 
     def __enter__(self) -> Self:
         return self

@@ -19,14 +19,16 @@ class Login:
     ca: str = field(default="", repr=False)
 
 
-def find_login(url: str | None = None, token: str | None = None, ca_file: str | None = None) -> Login:
+def find_login(
+    url: str | None = None, token: str | None = None, ca_file: str | None = None, fallback_token: str = ""
+) -> Login:
     """Complete the arguments from the environment, `mw login` and `mw dev`, in that order."""
     url = url or os.environ.get("MW_URL", "")
     token = (token or os.environ.get("MW_TOKEN", "")).strip()
     login = _stored_login(url) or Login(url, "")
     if not login.url:
         raise ConfigError('no queue found: start "mw dev", run "mw login URL", or set MW_URL and MW_TOKEN')
-    login = replace(login, token=token or login.token)
+    login = replace(login, token=token or login.token or fallback_token)
     if not login.token:
         raise ConfigError(f'there is no token for {login.url}: run "mw login {login.url}", or set MW_TOKEN')
     if not (login.token.isascii() and login.token.isprintable()):

@@ -6,6 +6,7 @@ import contextlib
 import functools
 import http.client
 import json
+import os
 import random
 import socket
 import ssl
@@ -201,6 +202,9 @@ class _Pool:
         if any(master.scheme == "https" for master in masters):
             try:
                 self._tls = ssl.create_default_context(cadata=ca or None)
+                if attempt_ca := os.environ.get("MW_API_CA"):  # It can be the master's own certificate.
+                    self._tls.load_verify_locations(cadata=attempt_ca)
+                    self._tls.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
             except (ssl.SSLError, TypeError) as error:
                 raise ConfigError(f"the CA certificate is not in PEM format: {error}") from None
         weakref.finalize(self, _close_all, self.idle)
@@ -227,6 +231,7 @@ class Transport:
 
     def __init__(self, login: Login, retry_for: float) -> None:
         self.login, self.retry_for = login, retry_for
+        self.idle_seconds = 10.0  # how long the background threads of this transport wait for more work
         self.masters = [_parse_url(url.strip()) for url in login.url.split(",")]
         self.has_responded = False
         self._current = 0

@@ -171,7 +171,7 @@ def _run_job(job: Document, retries: int) -> Document:
 
 class _InlineClient(Client):
     def __init__(self) -> None:
-        self._backend = _InlineBackend()
+        self._own_backend, self._follows_attempt = _InlineBackend(), False
 
 
 @contextlib.contextmanager

@@ -9,9 +9,12 @@ import threading
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from contextvars import ContextVar
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from ._http import Document
+
+if TYPE_CHECKING:
+    from ._backend import Backend
 
 T = TypeVar("T")
 
@@ -23,6 +26,8 @@ class Parent:
         # An element's attempt number does not count its lost attempts.
         self.is_first_attempt = job["attempt"] == 1 and "index" not in job
         self.is_retry = job["attempt"] > 1
+        self.token: str = job.get("token", "")
+        self.backends: dict[Backend, Backend] = {}  # maps a client's own backend to the backend with that token
         self.pid = os.getpid()
         self._job, self._set_waiting = job, set_waiting
         self._lock = threading.RLock()  # The garbage collector can end a wait while the lock is held.

@@ -15,7 +15,6 @@ from ._key_conflicts import resubmit
 
 _MAX_TASKS = 1000
 _MAX_BYTES = 4 << 20
-_IDLE_SECONDS = 10.0
 
 
 @dataclass(slots=True)
@@ -80,7 +79,7 @@ class Submitter:
 
     def _await_work(self) -> bool:
         with self._changed:
-            self._has_thread = bool(self._changed.wait_for(lambda: self._queue, _IDLE_SECONDS))
+            self._has_thread = bool(self._changed.wait_for(lambda: self._queue, self._transport.idle_seconds))
             return self._has_thread
 
     def _take(self) -> list[Submission]:

@@ -23,7 +23,6 @@ log = logging.getLogger("mwqueue")
 _MAX_STREAMS = 16
 _MAX_TASKS = 10_000  # the API's limit for one stream
 _MERGE_DELAY = 0.02
-_IDLE_SECONDS = 10.0
 _FIRST_WAIT, _LATER_WAIT = 5, 60
 
 _Key = tuple[str, str]  # a task's ID and stamp
@@ -101,7 +100,7 @@ class Watcher:
     def _take(self) -> _Stream | None:
         with self._changed:
             while True:
-                if not self._changed.wait_for(lambda: self._pending, _IDLE_SECONDS):
+                if not self._changed.wait_for(lambda: self._pending, self._transport.idle_seconds):
                     self._threads -= 1
                     return None
                 if len(self._small_streams()) < _MAX_STREAMS:

@@ -193,6 +193,7 @@ Job = TypedDict("Job", {
     "id": 'str',
     "idempotency_key": 'str',
     "index": NotRequired['int'],
+    "key": NotRequired['str'],
     "labels": NotRequired['dict[str, str]'],
     "name": NotRequired['str'],
     "owner": NotRequired['str'],
@@ -204,6 +205,7 @@ Job = TypedDict("Job", {
     "step": NotRequired['str'],
     "task": 'str',
     "timeout": NotRequired['float'],
+    "token": NotRequired['str'],
     "workflow": NotRequired['str'],
 })
 
