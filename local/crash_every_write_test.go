@@ -82,6 +82,7 @@ var uncoveredWrites = map[string]string{
 	"master delete /blobstore/pins": "needs an hour; package internal/data/blobstore tests pins while masters crash",
 	"master create /blobstore/*":    "masters without a direct endpoint write no server record", "master delete /blobstore/*": "see /blobstore/*", "master set /blobstore/servers/*": "see /blobstore/*",
 	"client create /groups": "see /locks", "client delete /groups": "see /locks",
+	"master create /endpoints": "the record is ephemeral, and each session publishes it again", "master delete /endpoints": "see /endpoints", "master set /endpoints/*": "see /endpoints",
 	"master delete /private-secrets": "no operation deletes an owner's znode",
 	"master create /webhooks":        "an administrator makes these writes, as the scenario's client does", "master create /webhooks/hosts": "see /webhooks",
 	"master delete /webhooks/hosts": "see /webhooks", "master set /webhooks/hosts/*": "see /webhooks",

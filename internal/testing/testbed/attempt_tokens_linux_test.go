@@ -36,8 +36,9 @@ func TestInteropAttemptTokens(t *testing.T) {
 		}
 	}
 
-	parent := alice.Start(`mw submit --on host=w1 "echo started; until mw secret ls | grep -q CONTINUE; do sleep 0.2; done; $CHILD"`)
-	parent.AwaitOutput("started")
+	parent := alice.Start(`mw submit --on host=w1 "echo 12345678 | mw secret set STARTED
+		until mw secret ls | grep -q CONTINUE; do sleep 0.2; done; $CHILD"`)
+	alice.Await("mw secret ls | grep STARTED")
 	c.Nodes[0].Master.Kill()
 	c.Nodes[1].Master.Kill()
 	alice.Await("echo 12345678 | mw secret set CONTINUE")
