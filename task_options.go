@@ -2,8 +2,6 @@ package mw
 
 import (
 	"errors"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/task"
@@ -31,19 +29,6 @@ func (s *settings) apply(options []Option) error {
 		}
 	}
 	return nil
-}
-
-// cloneSpec returns a deep copy of a kind's spec, so that a task's options cannot modify the kind.
-func cloneSpec(s task.Spec) task.Spec {
-	s.Env, s.On, s.Needs = maps.Clone(s.Env), maps.Clone(s.On), maps.Clone(s.Needs)
-	s.Secrets, s.Labels = maps.Clone(s.Secrets), maps.Clone(s.Labels)
-	s.After, s.RetryOn, s.FailOn = slices.Clone(s.After), slices.Clone(s.RetryOn), slices.Clone(s.FailOn)
-	for _, hook := range []**task.Spec{&s.OnSuccess, &s.OnFailure} {
-		if *hook != nil {
-			*hook = new(cloneSpec(**hook))
-		}
-	}
-	return s
 }
 
 // Queue selects the named queue. Queues share the workers in proportion to their weights. Default:

@@ -162,9 +162,6 @@ func (s *Spec) validateArray() error {
 // unique among the array's elements that are running on one worker.
 const SlotPlaceholder = "{%}"
 
-// wordPacing is the capability for [Array].Interval, [Array].PerWorker, [Array].FinishRunning and [SlotPlaceholder].
-const wordPacing = "pacing"
-
 func (s *Spec) needsPacing() bool {
 	return s.Array != nil && (s.Array.Interval > 0 || s.Array.PerWorker > 0 || s.Array.FinishRunning || strings.Contains(s.Shell+" "+strings.Join(s.Argv, " "), SlotPlaceholder))
 }

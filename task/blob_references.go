@@ -73,9 +73,6 @@ func (s Spec) WithoutFileMetadata() Spec {
 	return s
 }
 
-// wordInputs is the capability to use a blob store.
-const wordInputs = "inputs"
-
 // blobstorePath is the root of the blob store's znodes.
 const blobstorePath = "/blobstore"
 

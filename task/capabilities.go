@@ -7,14 +7,9 @@ import (
 
 	"github.com/mwqueue/mw/internal/record/backlog"
 	"github.com/mwqueue/mw/internal/record/bulk"
-	"github.com/mwqueue/mw/internal/record/gang"
-	"github.com/mwqueue/mw/internal/record/keylimit"
 	"github.com/mwqueue/mw/internal/record/lease"
 	"github.com/mwqueue/mw/internal/record/owners"
 	"github.com/mwqueue/mw/internal/record/payloadlist"
-	"github.com/mwqueue/mw/internal/record/secret"
-	"github.com/mwqueue/mw/internal/record/signals"
-	"github.com/mwqueue/mw/internal/record/webhook"
 	"github.com/mwqueue/mw/internal/syntax/cronsyntax"
 )
 
@@ -22,28 +17,23 @@ import (
 // [Spec.Requires]. Workers publish the list in their [Registration], and masters in their [Term].
 // If a new spec field must not be ignored by older versions, it needs a new capability.
 func Words() []string {
-	return []string{"requires", wordStdin, wordQueue, wordAfter, wordRetry, wordOnce, wordExpire, wordHeld, wordNeeds, wordAt, wordHooks, wordHeldWith, WordDrain, WordSchedule, WordArray, bulk.Capability, backlog.Capability,
-		wordEncryptedEnv, wordConstraint, signals.Capability, payloadlist.Capability, wordFileMetadata,
-		wordImage, wordGPUShares, gang.Capability, wordInputs, wordShell, secret.Capability, WordAfterRetries, cronsyntax.Capability, owners.Capability, lease.Capability, WordWorkflow, wordMaxMemory,
-		ControlEdit, wordDebounce, keylimit.Capability, webhook.Capability, wordPacing, wordPlaceholders}
+	var all [len(otherCapabilities) + len(fieldCapabilities)]string // Workers call Words per task, so avoid an allocation.
+	return append(append(all[:0], otherCapabilities[:]...), fieldCapabilities[:]...)
+}
+
+// otherCapabilities lists the capabilities that no field of a spec implies.
+var otherCapabilities = [...]string{
+	"requires", WordDrain, WordSchedule, WordAfterRetries, ControlEdit, bulk.Capability, backlog.Capability,
+	payloadlist.Capability, cronsyntax.Capability, owners.Capability, lease.Capability,
 }
 
 const (
-	wordStdin  = "stdin"
-	wordQueue  = "queue"
-	wordAfter  = "after"
-	wordRetry  = "retry"
-	wordOnce   = "once"
-	wordExpire = "expire"
-	wordHeld   = "held"
-	wordNeeds  = "needs"
-	wordAt     = "at"
-	wordHooks  = "hooks"
+	wordQueue = "queue"
+	wordHeld  = "held"
+	wordNeeds = "needs"
+	wordAt    = "at"
 
 	wordHeldWith = "held_with"
-
-	wordEncryptedEnv = "encrypted_env"
-	wordConstraint   = "constraint" // also covers exclusive tasks
 
 	// WordArray is the capability to run arrays.
 	WordArray = "array"
@@ -64,45 +54,14 @@ const (
 // spec's other fields need. This stops an older version from running the task while ignoring those
 // fields.
 func (s Spec) WithRequires() Spec {
-	for _, field := range []struct {
-		word string
-		used bool
-	}{
-		{wordStdin, len(s.Stdin) > 0},
-		{wordInputs, s.Inputs != nil},
-		{wordFileMetadata, s.Inputs.hasMetadata()},
-		{wordQueue, s.QueueName() != DefaultQueue},
-		{wordAfter, len(s.After) > 0},
-		{wordRetry, s.Retries > 0},
-		{wordMaxMemory, s.MaxMemory > 0},
-		{wordDebounce, s.Debounce != nil},
-		{keylimit.Capability, keylimit.Find(s.Needs) != ""},
-		{wordOnce, s.AtMostOnce},
-		{wordShell, s.needsOtherShell()},
-		{gang.Capability, s.Nodes > 0},
-		{wordImage, s.usesImage()},
-		{wordGPUShares, s.Needs[MilliGPUs] > 0},
-		{wordExpire, s.Expire > 0},
-		{wordHeld, s.Held || s.Control == ControlHold || s.Control == ControlRelease},
-		{wordNeeds, len(s.On)+len(s.Needs) > 0},
-		{wordAt, s.Delay > 0 || !s.At.IsZero()},
-		{wordHooks, s.OnSuccess != nil || s.OnFailure != nil},
-		{secret.Capability, s.usesSecrets()},
-		{wordEncryptedEnv, s.EncryptedEnv != ""},
-		{wordConstraint, s.Constraint != "" || s.Exclusive},
-		{signals.Capability, s.Signal != nil},
-		{webhook.Capability, s.usesWebhook()},
-		{WordArray, s.Array != nil},
-		{wordPacing, s.needsPacing()},
-		{wordPlaceholders, s.needsParsedPlaceholders()},
-		{WordWorkflow, s.needsWorkflows()},
-		{wordHeldWith, s.HeldWith != "" || s.Control == ControlStart},
-	} {
-		if field.used && !slices.Contains(s.Requires, field.word) {
-			s.Requires = append(slices.Clone(s.Requires), field.word)
-		}
-	}
+	s.requireForFields()
 	return s
+}
+
+func (s *Spec) require(word string) {
+	if !slices.Contains(s.Requires, word) {
+		s.Requires = append(slices.Clone(s.Requires), word)
+	}
 }
 
 // Understands returns the worker's effective capabilities. A task can be assigned to the worker

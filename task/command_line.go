@@ -80,9 +80,9 @@ func (s Spec) withoutAmbient() Spec {
 		s.Requires = nil
 	}
 	if s.PathPrefix != "" {
-		s.PathPrefix, s.Env = "", maps.Clone(s.Env)
+		s.Env = maps.Clone(s.Env)
 		maps.DeleteFunc(s.Env, func(name, _ string) bool { _, is := shellsyntax.FunctionName(name); return is })
 	}
-	s.Parent, s.Depth, s.DirID = "", 0, ""
+	s.clearAmbient()
 	return s.withoutSeals()
 }

@@ -7,9 +7,6 @@ import (
 	"time"
 )
 
-// wordDebounce is the capability of masters to order and replace debounced tasks.
-const wordDebounce = "debounce"
-
 // Debounce sets what a submit does if an unfinished task holds its unique key. If that task is running,
 // the new task becomes its successor, and starts after it has finished. If that task is waiting, the
 // submit returns it, unless Replace is set.

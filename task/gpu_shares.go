@@ -12,8 +12,6 @@ const MilliGPUs = "milligpus"
 
 const (
 	wholeGPU = 1000
-
-	wordGPUShares = "gpu_shares"
 )
 
 // coversShare reports whether a share fits on a partly used GPU, or on a free GPU that the same needs

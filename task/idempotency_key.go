@@ -96,7 +96,6 @@ func DigestSpec(data []byte) string {
 		if s.Debounce != nil {
 			s.Debounce = &Debounce{Replace: s.Debounce.Replace, MaxDelay: s.Debounce.MaxDelay}
 		}
-		s.Owner, s.Singleton = "", false
 		if s.RetryRoot != "" { // a retry that has taken over a unique key stands for its original
 			s.RetryOf, s.RetryRoot, s.RetryRemaining = "", "", false
 		}

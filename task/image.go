@@ -10,9 +10,6 @@ import (
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 )
 
-// wordImage is the capability to run a task in a container.
-const wordImage = "image"
-
 // The values of [Demand].Image.
 const (
 	imageOCI = "oci" // a name in a registry, which every runtime can run

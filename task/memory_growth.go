@@ -2,9 +2,6 @@ package task
 
 import "errors"
 
-// wordMaxMemory is the capability of masters and workers to raise a task's memory; see [Spec].MaxMemory.
-const wordMaxMemory = "max_mem"
-
 // WithMemory returns a copy of the spec that needs the memory that an earlier attempt has requested in
 // [Attempt].NextMemory. It never lowers the amount, and never raises it beyond MaxMemory.
 func (s Spec) WithMemory(next int64) Spec {

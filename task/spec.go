@@ -397,23 +397,18 @@ func (s *Spec) validateEnv() error {
 	return nil
 }
 
-// validateText applies [checkText] to the spec's strings.
-func (s *Spec) validateText() error {
-	for _, texts := range [...][]string{{s.Key, s.Shell, s.Handler, s.Name, s.Dir, s.Control, string(s.Task), s.Schedule, s.Step, s.Webhook, string(s.Parent), s.Constraint, s.EncryptedEnv}, s.Argv, s.Requires} {
-		for _, text := range texts {
-			if err := checkText(text); err != nil {
-				return err
-			}
-		}
+func checkTexts(texts []string) (err error) {
+	for _, text := range texts {
+		err = cmp.Or(err, checkText(text))
 	}
-	for _, pairs := range [...]map[string]string{s.Env, s.On} {
-		for name, value := range pairs {
-			if err := cmp.Or(checkText(name), checkText(value)); err != nil {
-				return err
-			}
-		}
+	return err
+}
+
+func checkTextPairs(pairs map[string]string) (err error) {
+	for name, value := range pairs {
+		err = cmp.Or(err, checkText(name), checkText(value))
 	}
-	return nil
+	return err
 }
 
 // checkText rejects NUL bytes, which a command line cannot contain, and invalid UTF-8, which JSON

@@ -2,7 +2,10 @@
 
 package task
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // isSimple reports whether the spec sets only these fields: Key, Shell, Argv, Handler, Payload, Name, Owner, Seal.
 func (s *Spec) isSimple() bool {
@@ -77,4 +80,37 @@ func (s *Spec) clearFirstRun() {
 	s.Unique = false
 	s.At = time.Time{}
 	s.Delay = 0
+}
+
+// clearAmbient clears the fields that the digest of an idempotency key omits.
+func (s *Spec) clearAmbient() {
+	s.PathPrefix = ""
+	s.DirID = ""
+	s.Owner = ""
+	s.Parent = ""
+	s.Depth = 0
+	s.Singleton = false
+}
+
+// validateText applies [checkText] to the spec's strings.
+func (s *Spec) validateText() error {
+	return cmp.Or(
+		checkText(s.Shell),
+		checkTexts(s.Argv),
+		checkText(s.EncryptedEnv),
+		checkText(string(s.Parent)),
+		checkTexts(s.Requires),
+		checkText(s.Control),
+		checkText(string(s.Task)),
+		checkText(s.Schedule),
+		checkText(s.Step),
+		checkText(s.Name),
+		checkTextPairs(s.Env),
+		checkText(s.Dir),
+		checkText(s.Handler),
+		checkText(s.Key),
+		checkTextPairs(s.On),
+		checkText(s.Constraint),
+		checkText(s.Webhook),
+	)
 }

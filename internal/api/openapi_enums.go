@@ -3,6 +3,7 @@ package api
 import (
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/mwqueue/mw/internal/data/blobstore"
@@ -50,6 +51,8 @@ func typeEnum(t reflect.Type) []string {
 // that starts like "One of a, b and c." defines the values.
 func fieldEnum(key, description string) []string {
 	switch key {
+	case "api.Problem.code":
+		return problemCodes()
 	case "ops.TaskStatus.state":
 		return taskStates()
 	case "ops.Task.phase", "ops.Explanation.phase":
@@ -81,6 +84,14 @@ func fieldEnum(key, description string) []string {
 		return append(strings.Split(match[1], ", "), match[2])
 	}
 	return nil
+}
+
+func problemCodes() []string {
+	codes := []string{codeInvalid, codeRetried, codeRunning, codePartial, codeUnreachable, codeRejected}
+	for _, row := range sentinels {
+		codes = append(codes, row.code)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(codes)))
 }
 
 func finalStates() []string {

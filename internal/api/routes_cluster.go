@@ -126,12 +126,12 @@ var (
 
 // A Name is a request for the object with that name.
 type Name struct {
-	Name string `path:"name"`
+	Name string `path:"name" doc:"The name of the object, such as a queue, schedule or worker."`
 }
 
 // Named is a request with a body for the object with that name.
 type Named[T any] struct {
-	Name string `path:"name"`
+	Name string `path:"name" doc:"The name of the object, such as a queue, schedule or worker."`
 	Body T
 }
 

@@ -122,12 +122,12 @@ type SearchQuery struct {
 	Text           string   `query:"q" doc:"Words that the name, command or error must contain, in any case, or an ID."`
 	States         []string `query:"state" doc:"States or groups, such as waiting, active, done or failed."`
 	Kind           string   `query:"kind" doc:"One of task, array and workflow."`
-	Owner          string   `query:"owner"`
-	Queue          string   `query:"queue"`
+	Owner          string   `query:"owner" doc:"Return only the tasks of this owner."`
+	Queue          string   `query:"queue" doc:"Return only the tasks in this queue."`
 	Worker         string   `query:"worker" doc:"The name or instance of a worker that ran an attempt."`
 	FailedOn       string   `query:"failed_on" doc:"Like worker, for attempts that failed, timed out or were lost."`
 	Labels         []string `query:"label" doc:"KEY or KEY=VALUE."`
-	Schedule       string   `query:"schedule"`
+	Schedule       string   `query:"schedule" doc:"Return only the runs of this schedule."`
 	DependentsOf   task.ID  `query:"dependents_of" doc:"Select the tasks that depend on this task."`
 	DependenciesOf task.ID  `query:"dependencies_of" doc:"Select the tasks on which this task depends."`
 	RetryRoot      task.ID  `query:"retry_root" doc:"Select this task and all of its retries."`
@@ -189,7 +189,7 @@ type GraphQuery struct {
 
 // A RunsQuery selects a part of a schedule's grid of runs and steps.
 type RunsQuery struct {
-	Name   string  `path:"name"`
+	Name   string  `path:"name" doc:"The schedule's name."`
 	Cursor task.ID `query:"cursor" doc:"The field next of the previous page. A page has 20 runs."`
 	Offset int     `query:"offset" doc:"The number of steps to skip. A page has 50 steps."`
 }

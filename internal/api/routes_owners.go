@@ -33,10 +33,10 @@ type Owners struct {
 
 // An AuditQuery filters the audit log.
 type AuditQuery struct {
-	User  string        `query:"user"`
-	Task  task.ID       `query:"task"`
-	Since time.Duration `query:"since"` // Return only the entries of this recent period, such as 24h.
-	Limit int           `query:"limit"` // Return only this many of the newest matches. Default: all.
+	User  string        `query:"user" doc:"Return only the entries of this user."`
+	Task  task.ID       `query:"task" doc:"Return only the entries about this task."`
+	Since time.Duration `query:"since" doc:"Return only the entries of this recent period, such as 24h."`
+	Limit int           `query:"limit" doc:"Return only this many of the newest matches. Default: all."`
 }
 
 // AuditEntries lists entries of the audit log, oldest first.

@@ -133,5 +133,5 @@ type ResolvedDependencies struct {
 
 // A KeyQuery names an idempotency key.
 type KeyQuery struct {
-	Key string `query:"key"`
+	Key string `query:"key" doc:"The idempotency key."`
 }

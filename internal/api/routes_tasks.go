@@ -142,9 +142,9 @@ var states = strings.Fields("waiting held assigned running cancelling done faile
 // A ListQuery filters a list of tasks.
 type ListQuery struct {
 	States    []string `query:"state" doc:"States such as waiting, running, done or failed."`
-	Name      string   `query:"name"`
-	Queue     string   `query:"queue"`
-	Owner     string   `query:"owner"`
+	Name      string   `query:"name" doc:"Return only the tasks with this name."`
+	Queue     string   `query:"queue" doc:"Return only the tasks in this queue."`
+	Owner     string   `query:"owner" doc:"Return only the tasks of this owner."`
 	Labels    []string `query:"label" split:"no" doc:"K=V for a label with that value, or K for any value. A task must match all."`
 	Limit     int      `query:"limit" doc:"The size of a page, up to 10,000. Default: 50."`
 	Cursor    task.ID  `query:"cursor" doc:"The \"next\" field of the previous page."`
@@ -256,5 +256,5 @@ type TaskReport struct {
 // A CancelRequestPath names a task and a request to cancel it.
 type CancelRequestPath struct {
 	RefQuery
-	Request task.ID `path:"request"`
+	Request task.ID `path:"request" doc:"The ID of the cancel request."`
 }

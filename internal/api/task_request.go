@@ -7,18 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/option"
-	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/record/payloadlist"
-	"github.com/mwqueue/mw/internal/record/secret"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
-	"github.com/mwqueue/mw/values"
 )
 
 // A TaskRequest describes a task with the field names of workflow files. It has a field for each
@@ -84,38 +80,65 @@ type TaskRequest struct {
 	Webhook string `json:"webhook,omitempty" doc:"A URL to which the final state is posted. An administrator must have allowed its host."`
 
 	Array    List              `json:"array,omitempty" doc:"The element numbers of a job array, such as 1-1000 or 1,5,9-12."`
-	Values   []json.RawMessage `json:"values,omitempty" doc:"The values of a job array, one per element. Elements are numbered from 1. A value replaces {} in a command, or is a handler's argument."`
+	Values   []json.RawMessage `json:"values,omitempty" doc:"The values of a job array, one per element. Elements are numbered from 1. A value replaces {} in a command, or is a handler's argument. For a command, a value cannot be null, and a null field of a value is an empty argument."`
 	EachFrom List              `json:"each-from,omitempty" doc:"After this task has succeeded, run once for each item in its result: each line, or each entry of a JSON array."`
 	Jobs     int               `json:"jobs,omitempty" doc:"The maximum number of elements that run concurrently."`
 	MaxFails int               `json:"max-fails,omitempty" doc:"Cancel the remaining elements after this many have failed."`
 }
 
+// Debouncing holds the fields that change what a unique key does with an unfinished task.
+type Debouncing struct {
+	Debounce  *Duration `json:"debounce,omitempty" doc:"With unique, replace the waiting task, and start this long after the last submit. A running task finishes first."`
+	MaxDelay  Duration  `json:"max-delay,omitempty" doc:"With debounce, start at most this long after the first of the replaced submits."`
+	Successor bool      `json:"successor,omitempty" doc:"With unique, queue one successor if the task with the key is running."`
+}
+
 // Spec converts the request to a task, without its dependencies.
-func (r TaskRequest) Spec() (spec task.Spec, elements submit.Elements, err error) {
-	if spec, err = r.parseOptions(); err != nil {
-		return spec, elements, err
+func (r TaskRequest) Spec() (spec task.Spec, _ submit.Elements, err error) {
+	in := r.options()
+	if err = cmp.Or(r.readRun(&in.Command), r.readLineage(&in.Command), r.readFailureHandler(&in.Command), r.readValues(&in)); err == nil {
+		spec, err = option.Parse(in)
 	}
-	spec.Env, spec.Secrets, spec.Stdin = texts(r.Env), texts(r.Secret), r.Stdin
-	spec.OnFailure, spec.OnSuccess = r.hook(r.OnFailure), r.hook(r.OnSuccess)
-	if r.OnFailureHandler != "" {
-		if r.OnFailure != "" {
-			return spec, elements, errors.New(`give "on-failure" or "on-failure-handler", not both`)
-		}
+	if err != nil {
+		return spec, submit.Elements{}, err
+	}
+	elements, err := option.ParseArray(in, &spec)
+	return spec, submit.Elements(elements), cmp.Or(err, spec.Validate())
+}
+
+func (r TaskRequest) readFailureHandler(spec *task.Spec) error {
+	switch {
+	case r.OnFailureHandler == "":
+	case r.OnFailure != "":
+		return errors.New(`give "on-failure" or "on-failure-handler", not both`)
+	default:
 		spec.OnFailure = &task.Spec{Handler: r.OnFailureHandler}
 	}
-	if r.InheritFiles {
-		spec.Inputs = &task.Inputs{Inherit: true}
+	return nil
+}
+
+// readValues sets the option "each". If a handler's values are too large, it moves them to the payload.
+func (r TaskRequest) readValues(in *option.Input) (err error) {
+	isLarge := func(value json.RawMessage) bool {
+		return len(value) >= array.MaxValue && new(array.Values).Add(value) != nil
 	}
-	if err = cmp.Or(r.readRun(&spec), r.readLineage(&spec)); err == nil {
-		elements, err = r.readArray(&spec)
+	switch {
+	case r.Values == nil:
+		return nil
+	case len(r.Values) == 0:
+		return errors.New(`"values" is empty`)
+	case r.Handler == "":
+		for i, value := range r.Values {
+			if err := checkSurrogates(value); err != nil {
+				return fmt.Errorf("value %d: %w", i+1, err)
+			}
+		}
+	case len(r.Run) == 0 && slices.ContainsFunc(r.Values, isLarge):
+		in.Command.Requires = []string{payloadlist.Capability}
+		in.Command.Payload, r.Values, err = payloadlist.Pack(r.Values)
 	}
-	if err == nil {
-		err = spec.Validate()
-	}
-	if r.EachFrom != nil { // A fan-out must be valid as an array, but the master sets the real array.
-		spec.Array = nil
-	}
-	return spec, elements, err
+	in.Values["each"] = r.Values
+	return err
 }
 
 func texts(m map[string]Text) (out map[string]string) {
@@ -128,20 +151,12 @@ func texts(m map[string]Text) (out map[string]string) {
 	return out
 }
 
-func (r TaskRequest) hook(line string) *task.Spec {
-	if line == "" {
-		return nil
-	}
-	return &task.Spec{Shell: line, Interpreter: r.Shell, Secrets: secret.ForHook(texts(r.Secret), line)}
-}
-
 func (r TaskRequest) readRun(spec *task.Spec) error {
 	switch {
 	case r.Handler != "":
 		spec.Handler, spec.Payload = r.Handler, r.Run
 		return nil
 	case bytes.HasPrefix(r.Run, []byte(`"`)):
-		spec.Interpreter = r.Shell
 		return cmp.Or(json.Unmarshal(r.Run, &spec.Shell), checkSurrogates(r.Run))
 	case bytes.HasPrefix(r.Run, []byte("[")):
 		return cmp.Or(json.Unmarshal(r.Run, (*List)(&spec.Argv)), checkSurrogates(r.Run))
@@ -149,102 +164,13 @@ func (r TaskRequest) readRun(spec *task.Spec) error {
 	return errors.New(`a task needs "handler", or "run" with a command line or a list of arguments`)
 }
 
-func (r TaskRequest) readArray(spec *task.Spec) (e submit.Elements, err error) {
-	var shape task.Array
-	var columns []string
-	switch {
-	case r.EachFrom != nil && (r.Array != nil || r.Values != nil || r.Jobs != 0 || r.MaxFails != 0):
-		return e, errors.New(`"each-from" cannot be combined with "array", "values", "jobs" or "max-fails"`)
-	case r.EachFrom != nil:
-		shape.Count, columns = 1, workflow.ItemFields(*spec)
-	case r.Array != nil && r.Values != nil:
-		return e, errors.New(`give "array" or "values", not both`)
-	case r.Array != nil:
-		shape, e.Chosen, err = values.ParseNumbers(strings.Join(r.Array, ","))
-	case len(r.Values) > 0:
-		isLarge := func(value json.RawMessage) bool {
-			return len(value) >= array.MaxValue && new(array.Values).Add(value) != nil
-		}
-		if spec.Handler != "" && len(spec.Payload) == 0 && slices.ContainsFunc(r.Values, isLarge) {
-			spec.Requires = append(spec.Requires, payloadlist.Capability)
-			if spec.Payload, r.Values, err = payloadlist.Pack(r.Values); err != nil {
-				return e, err
-			}
-		}
-		shape = task.Array{Count: len(r.Values), First: 1}
-		e.Values, shape.Values, columns, err = packValues(r.Values, spec.Handler == "")
-	case r.Values != nil:
-		return e, errors.New(`"values" is empty`)
-	case r.Jobs != 0 || r.MaxFails != 0:
-		return e, errors.New(`"jobs" and "max-fails" require "array" or "values"`)
-	default:
-		return e, nil
+// Dependencies parses the request's dependency fields; see [option.ParseDependencies].
+func (r TaskRequest) Dependencies(steps map[string]int) ([]ops.Dependency, []task.StepAfter, error) {
+	if len(r.After)+len(r.AfterAny)+len(r.AfterFailed)+len(r.AfterEach)+len(r.EachFrom) == 0 {
+		return nil, nil, nil // A plain task avoids a second pass over its fields.
 	}
-	shape.Together, shape.MaxFails = cmp.Or(r.Jobs, shape.Together), r.MaxFails
-	spec.Array = &shape
-	switch {
-	case err != nil, spec.Handler != "":
-	case len(spec.Argv) > 0:
-		spec.Argv, err = values.FitArgv(spec.Argv, columns)
-	default:
-		spec.Shell, err = values.FitShell(spec.Shell, columns)
-	}
-	return e, err
-}
-
-// packValues compresses the values of an array. The values of a command must all have the same
-// columns, which packValues returns.
-func packValues(all []json.RawMessage, isCommand bool) (blocks [][]byte, firsts []int, columns []string, err error) {
-	var packed array.Values
-	for i, value := range all {
-		if err = packed.Add(value); err == nil && isCommand {
-			var names, cells []string
-			names, cells, err = array.Columns(value)
-			err = cmp.Or(err, checkSurrogates(value))
-			if value[0] != '{' { // Only the fields of an object have names.
-				names = make([]string, len(cells))
-			}
-			if i == 0 {
-				columns = names
-			} else if err == nil && !slices.Equal(names, columns) {
-				err = errors.New("its fields differ from those of the first value")
-			}
-		}
-		if err != nil {
-			return nil, nil, nil, fmt.Errorf("value %d: %w", i+1, err)
-		}
-	}
-	blocks, firsts = packed.Blocks()
-	return blocks, firsts, columns, nil
-}
-
-// Dependencies parses the request's dependency fields. The steps parameter maps the names of the
-// tasks in the same workflow to their indexes; it is nil outside a workflow.
-func (r TaskRequest) Dependencies(steps map[string]int) (existing []ops.Dependency, within []task.StepAfter, err error) {
-	lists := map[string]List{
-		"after": r.After, "after-any": r.AfterAny, "after-failed": r.AfterFailed, "each-from": r.EachFrom, "after-each": r.AfterEach,
-	}
-	for _, o := range option.DependencyOptions() {
-		for _, text := range lists[o.Name] {
-			if i, ok := steps[text]; ok {
-				within = append(within, task.StepAfter{Step: i, If: o.After.If, Each: o.After.Each})
-				continue
-			}
-			dep := ops.Dependency{Source: o.Name, After: o.After}
-			switch kind, value, _ := strings.Cut(text, "="); {
-			case value != "" && kind == "key":
-				dep.Key = value
-			case value != "" && kind == "name":
-				dep.Name = value
-			default:
-				if dep.Task, err = task.ParseID(text); err != nil {
-					return nil, nil, fmt.Errorf("%s: unknown task %.40q: want an ID, key=K, name=NAME or a task of the same workflow", o.Name, text)
-				}
-			}
-			existing = append(existing, dep)
-		}
-	}
-	return existing, within, nil
+	existing, within, err := option.ParseDependencies(r.options(), steps)
+	return convert(existing, func(d option.Dependency) ops.Dependency { return ops.Dependency(d) }), within, err
 }
 
 // A TaskOrBatch is the body of [SubmitTasks]: one JSON object, or a list of them.

@@ -18,11 +18,10 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/record/keylimit"
 	"github.com/mwqueue/mw/internal/record/lease"
 	"github.com/mwqueue/mw/internal/record/payloadlist"
-	"github.com/mwqueue/mw/internal/record/secret"
-	"github.com/mwqueue/mw/internal/record/webhook"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/lookup"
@@ -31,10 +30,8 @@ import (
 )
 
 // capabilities lists what remote workers support. The master assigns them no task that requires more.
-var capabilities = []string{"requires", "queue", "retry", "once", "expire", "held", "held_with", "needs", "at", "hooks", "after", task.WordArray, task.WordDrain,
-	task.WordWorkflow, task.WordAfterRetries, blobstore.Capability, secret.Capability, webhook.Capability, lease.Remote, payloadlist.Capability,
-	"debounce", "constraint", "pacing", keylimit.Capability, // For handlers, these concern only the master.
-}
+var capabilities = append(option.HandlerCapabilities(), "requires", "held_with", "pacing", keylimit.Capability, task.WordDrain,
+	task.WordWorkflow, task.WordAfterRetries, blobstore.Capability, lease.Remote, payloadlist.Capability)
 
 const (
 	maxSlots          = 10_000

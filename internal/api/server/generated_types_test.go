@@ -27,6 +27,9 @@ func TestEveryPropertyHasADescription(t *testing.T) {
 			if text, _ := v["description"].(string); text == "" && path.Base(path.Dir(at)) == "properties" {
 				t.Errorf("%s has no description; comment the field, and run: %s", at, regenerate)
 			}
+			if path.Base(at) == "parameters" && v["description"] == nil {
+				t.Errorf("%s: %v has no description; give the field a doc tag", at, v["name"])
+			}
 			for name, inner := range v {
 				visit(at+"/"+name, inner)
 			}

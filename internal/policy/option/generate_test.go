@@ -1,6 +1,8 @@
 package option
 
 import (
+	"go/format"
+
 	"cmp"
 	"flag"
 	"fmt"
@@ -40,6 +42,8 @@ func TestEverySpecFieldHasOneRow(t *testing.T) {
 func TestGeneratedFilesAreCurrent(t *testing.T) {
 	for name, generate := range map[string]func(old string) string{
 		"task/spec_fields_generated.go":                specFieldLists,
+		"task/capabilities_generated.go":               capabilityLists,
+		"spec_clone_generated.go":                      cloneFunction,
 		"internal/security/seal/unsealed_generated.go": unsealedFields,
 		"internal/api/webui/assets/lib/options.js":     copiedOptions,
 		"python/src/mwqueue/_options.py":               pythonOptions,
@@ -50,7 +54,15 @@ func TestGeneratedFilesAreCurrent(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		switch text := generate(string(old)); {
+		text := generate(string(old))
+		if filepath.Ext(name) == ".go" {
+			formatted, err := format.Source([]byte(text))
+			if err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+			text = string(formatted)
+		}
+		switch {
 		case text == string(old):
 		case !*update:
 			t.Errorf("%s is out of date: run %s", name, updateCommand)
@@ -108,7 +120,10 @@ func specFieldLists(string) string {
 	}
 	code := fmt.Sprintf(`package task
 
-import "time"
+import (
+"cmp"
+"time"
+)
 
 // isSimple reports whether the spec sets only these fields: %s.
 func (s *Spec) isSimple() bool {
@@ -118,8 +133,104 @@ func (s *Spec) isSimple() bool {
 // clearFirstRun clears the fields that a rerun does not keep.
 func (s *Spec) clearFirstRun() {
 %s}
-`, strings.Join(simple, ", "), strings.Join(unset, " &&\n\t\t"), clearing(FirstRun))
+
+// clearAmbient clears the fields that the digest of an idempotency key omits.
+func (s *Spec) clearAmbient() {
+%s}
+
+// validateText applies [checkText] to the spec's strings.
+func (s *Spec) validateText() error {
+	return cmp.Or(
+%s)
+}
+`, strings.Join(simple, ", "), strings.Join(unset, " &&\n\t\t"), clearing(FirstRun), clearing(Ambient), textChecks())
 	return header + strings.ReplaceAll(code, "= task.", "= ")
+}
+
+func textChecks() (code string) {
+	for _, f := range Fields() {
+		switch t := structField(f).Type; {
+		case f.Is(RawText):
+		case t == reflect.TypeFor[string]():
+			code += "checkText(s." + f.Name + "),\n"
+		case t.Kind() == reflect.String:
+			code += "checkText(string(s." + f.Name + ")),\n"
+		case t.AssignableTo(reflect.TypeFor[[]string]()):
+			code += "checkTexts(s." + f.Name + "),\n"
+		case t.AssignableTo(reflect.TypeFor[map[string]string]()):
+			code += "checkTextPairs(s." + f.Name + "),\n"
+		}
+	}
+	return code
+}
+
+// isSet returns the Go expression that tests whether a field is in use.
+func isSet(f Field) string {
+	switch kind, zero := structField(f).Type.Kind(), zeroValue(f); {
+	case kind == reflect.Map || kind == reflect.Slice:
+		return "len(s." + f.Name + ") > 0"
+	case zero == "false":
+		return "s." + f.Name
+	case zero == "0":
+		return "s." + f.Name + " > 0"
+	case zero == "time.Time{}":
+		return "!s." + f.Name + ".IsZero()"
+	default:
+		return "s." + f.Name + " != " + zero
+	}
+}
+
+func capabilityLists(string) string {
+	var names, checks string
+	for _, c := range Capabilities() {
+		var set []string
+		for _, o := range Table {
+			if o.Capability == c.Name && c.When == "" {
+				set = append(set, isSet(o.Field))
+			}
+		}
+		names += fmt.Sprintf("%q,\n", c.Name)
+		checks += fmt.Sprintf("if %s {\ns.require(%q)\n}\n", cmp.Or(c.When, strings.Join(set, " || ")), c.Name)
+	}
+	return header + `package task
+
+import (
+	"github.com/mwqueue/mw/internal/record/keylimit"
+)
+
+// fieldCapabilities lists the capabilities that a spec's fields can require.
+var fieldCapabilities = [...]string{
+` + names + `}
+
+// requireForFields adds the capabilities that the spec's fields need.
+func (s *Spec) requireForFields() {
+` + checks + "}\n"
+}
+
+func cloneFunction(string) string {
+	code := header + `package mw
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/mwqueue/mw/task"
+)
+
+// cloneSpec copies a kind's spec with its maps, lists and hooks, so that a task's options cannot modify the kind.
+func cloneSpec(s task.Spec) task.Spec {
+`
+	for _, f := range Fields() {
+		switch t := structField(f).Type; {
+		case t.Kind() == reflect.Map:
+			code += fmt.Sprintf("s.%s = maps.Clone(s.%[1]s)\n", f.Name)
+		case t.Kind() == reflect.Slice && t.Elem().Kind() != reflect.Uint8:
+			code += fmt.Sprintf("s.%s = slices.Clone(s.%[1]s)\n", f.Name)
+		case t == reflect.TypeFor[*task.Spec]():
+			code += fmt.Sprintf("if s.%s != nil {\ns.%[1]s = new(cloneSpec(*s.%[1]s))\n}\n", f.Name)
+		}
+	}
+	return code + "return s\n}\n"
 }
 
 func unsealedFields(string) string {
@@ -167,7 +278,7 @@ func pythonType(o Option) string {
 }
 
 func pythonOptions(old string) string {
-	var common, command, fields string
+	var common, command, workflow, fields string
 	namesByType := make(map[string]string)
 	for _, o := range Table {
 		name := pythonName(o)
@@ -178,6 +289,13 @@ func pythonOptions(old string) string {
 			command += line
 		} else {
 			common += line
+		}
+		switch {
+		case name == "key" || name == "unique":
+			workflow += fmt.Sprintf("    %s: str | None\n", name)
+		case name == "name" || strings.HasPrefix(name, "on_"): // The name is a parameter, and only steps have hooks.
+		case o.Is(TopLevel):
+			workflow += fmt.Sprintf("    %s: %s\n", name, pythonType(o))
 		}
 		if o.Python != "" {
 			fields += fmt.Sprintf("    %q: %q,\n", name, o.Name)
@@ -197,13 +315,18 @@ class CommandOptions(Options, total=False):
 
 %s
 
+class WorkflowOptions(TypedDict, total=False):
+    """The options of a whole workflow."""
+
+%s
+
 _FIELDS = {
 %s}
 _DURATIONS = {
 %s}
 _DEPENDENCIES = {
 %s}
-`, common, command, fields, namesByType["Duration"], namesByType["Dependencies"]) + end + after
+`, common, command, workflow, fields, namesByType["Duration"], namesByType["Dependencies"]) + end + after
 }
 
 // referenceTables replaces everything after the page's introduction.
@@ -230,7 +353,21 @@ func referenceTables(old string) string {
 		note(o.Is(Local), "Not in the HTTP API.")
 		note(o.Is(NoFlag), "Not a flag of `mw submit`.")
 		note(o.Is(TopLevel|WholeWorkflow), "Also for a whole workflow.")
+		note(o.Is(NoCron), "Not a flag of `mw cron add`.")
 		page += fmt.Sprintf("| `%s` | `%s` | %s | %s |\n", o.Name, o.Example, python, strings.Join(notes, " "))
 	}
 	return page
+}
+
+// Stored key digests depend on the order, so a release's capabilities must stay in front.
+func TestCapabilityOrderIsStable(t *testing.T) {
+	const want = "stdin inputs file_metadata queue after retry max_mem debounce key_limits once shell nodes image gpu_shares expire " +
+		"held needs at hooks secrets encrypted_env constraint signals webhook array pacing placeholders workflow held_with "
+	got := ""
+	for _, c := range Capabilities() {
+		got += c.Name + " "
+	}
+	if !strings.HasPrefix(got, want) {
+		t.Errorf("got %s", got)
+	}
 }

@@ -21,6 +21,10 @@ type Option struct {
 	Field Field      // the field that holds the value; zero if the option has no field of its own
 	After task.After // the condition of an option of the type [Tasks]
 
+	// Capability is what masters and workers must support if Field is set. Remote workers announce it too,
+	// unless the option is only for commands.
+	Capability string
+
 	// Requires lists options of which one must be set for this option to have an effect.
 	Requires []string
 
@@ -45,8 +49,8 @@ const (
 	Duration Type = "duration" // time.Duration
 	Time     Type = "time"     // time.Time
 	Pairs    Type = "pairs"    // map[string]string
-	List     Type = "list"     // only for Custom options
-	Tasks    Type = "tasks"    // only for Custom options
+	List     Type = "list"     // []json.RawMessage
+	Tasks    Type = "tasks"    // []string
 )
 
 // The groups of options.
@@ -64,14 +68,17 @@ type Use uint
 
 // The rules.
 const (
-	Custom        Use = 1 << iota // The front end reads it, because it involves the command, the client or other tasks.
+	Custom        Use = 1 << iota // [Parse] skips it. [ParseArray], [ParseDependencies] or the client reads it.
 	Local                         // Only flags and workflow files have it.
 	NoFlag                        // "mw submit" has no such flag.
 	NoPython                      // Python has no such keyword.
-	Command                       // Python offers it only for commands.
+	Command                       // It concerns commands, so Python does not offer it for functions.
 	Verbatim                      // The repeatable flag keeps the spaces around its values.
 	WholeWorkflow                 // With --file, the flag applies to the whole workflow.
 	TopLevel                      // Like WholeWorkflow, and it is also a top-level field of a workflow file.
+	NoCron                        // "mw cron add" has no such flag.
+	Editable                      // "mw edit" can change it.
+	Resizes                       // Like Editable, and "mw retry" and "mw resume" can change it too.
 )
 
 // Is reports whether any of the rules applies to the option.
@@ -96,9 +103,3 @@ func Names(use Use) (names []string) {
 	}
 	return names
 }
-
-// DependencyOptions returns the options of the type [Tasks], in the order in which a spec stores their
-// dependencies. Key digests depend on this order.
-func DependencyOptions() []Option { return dependencyOptions }
-
-var dependencyOptions = []Option{Find("after"), Find("after-any"), Find("after-failed"), Find("each-from"), Find("after-each")}

@@ -13,8 +13,9 @@ import (
 
 // Input holds the options that a front end has decoded.
 type Input struct {
-	Values map[string]any // by option name; see [Type]
-	Quote  bool           // errors name an option as "retries" instead of --retries
+	Command task.Spec      // the command or handler call to which [Parse] adds the options
+	Values  map[string]any // by option name; see [Type]
+	Quote   bool           // errors name an option as "retries" instead of --retries
 
 	// Unmet decides about an option that is given without any of the options that it requires.
 	Unmet func(name string) Verdict
@@ -36,19 +37,18 @@ type parser struct {
 	option *Option // the option that is being parsed
 }
 
-// Parse converts options to a spec. The caller adds the command and the [Custom] options, and then
-// validates the spec.
+// Parse returns the command with its options, except for the [Custom] options. The caller validates the spec.
 func Parse(in Input) (task.Spec, error) {
 	if len(in.Values) == 0 {
-		return task.Spec{}, nil
+		return in.Command, nil
 	}
-	p := &parser{Input: in}
+	p := &parser{Input: in, spec: in.Command}
 	if err := p.checkConflicts(); err != nil {
 		return task.Spec{}, err
 	}
 	for i := range Table {
 		p.option = &Table[i]
-		if value, given := in.Values[p.option.Name]; given {
+		if value, given := in.Values[p.option.Name]; given && !p.option.Is(Custom) {
 			if err := p.apply(value); err != nil {
 				return task.Spec{}, err
 			}
@@ -96,12 +96,18 @@ func (p *parser) apply(value any) error {
 
 // store sets the current option's field.
 func (p *parser) store(value any) {
-	field := reflect.ValueOf(&p.spec).Elem().FieldByName(p.option.Field.Name)
+	field := p.option.Field.In(&p.spec)
 	field.Set(reflect.ValueOf(value).Convert(field.Type()))
 }
 
 // has reports whether an option is given.
-func (p *parser) has(name string) bool { return p.Values[name] != nil }
+func (in Input) has(name string) bool { return in.Values[name] != nil }
+
+// valueOf returns the value of an option, or the zero value if the option is not given.
+func valueOf[T any](in Input, name string) T {
+	value, _ := in.Values[name].(T)
+	return value
+}
 
 // isOn reports whether an option is given with a value other than zero.
 func (p *parser) isOn(name string) bool {
@@ -111,8 +117,8 @@ func (p *parser) isOn(name string) bool {
 var flagName = lazyregexp.New(`--([a-z-]+|%s)`)
 
 // errorf is like [fmt.Errorf], and spells the flags in the format as the front end does.
-func (p *parser) errorf(format string, args ...any) error {
-	if p.Quote {
+func (in Input) errorf(format string, args ...any) error {
+	if in.Quote {
 		format = flagName().ReplaceAllString(format, `"$1"`)
 	}
 	return fmt.Errorf(format, args...)

@@ -1,11 +1,13 @@
 package option
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/record/secret"
 	"github.com/mwqueue/mw/internal/record/webhook"
 	"github.com/mwqueue/mw/internal/syntax/constraint"
 	"github.com/mwqueue/mw/internal/syntax/units"
@@ -140,4 +142,44 @@ func parseWebhook(p *parser, value any) error {
 	p.spec.Webhook = value.(string)
 	_, err := webhook.HostOf(p.spec.Webhook)
 	return p.named(err)
+}
+
+func parseDir(p *parser, value any) error {
+	p.spec.Dir = cmp.Or(value.(string), p.Command.Dir)
+	return nil
+}
+
+func parseSecrets(p *parser, value any) error {
+	p.store(value)
+	for _, variable := range slices.Sorted(maps.Keys(p.spec.Secrets)) {
+		if _, ok := p.spec.Env[variable]; ok {
+			return p.errorf("--env and --secret both set the variable %s; remove one of them", variable)
+		}
+	}
+	return nil
+}
+
+// parseShell sets the shell of a command line. For other tasks, the shell applies only to hooks.
+func parseShell(p *parser, value any) error {
+	if p.spec.Shell != "" && !p.has("handler") {
+		p.store(value)
+	}
+	return nil
+}
+
+func parseInheritFiles(p *parser, value any) error {
+	if value.(bool) {
+		p.spec.Inputs = &task.Inputs{Inherit: true}
+	}
+	return nil
+}
+
+func parseHook(p *parser, value any) error {
+	hook := &task.Spec{Shell: value.(string)}
+	if err := hook.Validate(); err != nil {
+		return p.named(err)
+	}
+	hook.Interpreter, hook.Secrets = valueOf[string](p.Input, "shell"), secret.ForHook(p.spec.Secrets, hook.Shell)
+	p.store(hook)
+	return nil
 }

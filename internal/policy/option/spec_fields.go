@@ -1,6 +1,11 @@
 package option
 
-import "slices"
+import (
+	"reflect"
+	"slices"
+
+	"github.com/mwqueue/mw/task"
+)
 
 // A Field describes a field of [task.Spec], by its Go name.
 type Field struct {
@@ -8,7 +13,7 @@ type Field struct {
 	Traits Traits
 }
 
-// Traits is a set of rules about a field. Changing Unsealed on a released field invalidates stored seals.
+// Traits is a set of rules about a field. Stored seals and key digests depend on Unsealed and Ambient.
 type Traits uint
 
 // Private is the default: callers can set the field, only the owner can read it, the seal covers it, and
@@ -21,10 +26,15 @@ const (
 	Managed                     // Only mw sets the field, so the API rejects a spec that has it.
 	Unsealed                    // The first part of a seal does not cover the field.
 	FirstRun                    // A rerun or a copy of the task does not keep the field.
+	Ambient                     // The digest of an idempotency key omits the field.
+	RawText                     // The general check for NUL bytes and invalid UTF-8 skips the field.
 )
 
 // Is reports whether the field has any of the traits.
 func (f Field) Is(traits Traits) bool { return f.Traits&traits != 0 }
+
+// In returns the field of a spec.
+func (f Field) In(s *task.Spec) reflect.Value { return reflect.ValueOf(s).Elem().FieldByName(f.Name) }
 
 // Fields returns all fields of a spec.
 func Fields() []Field {
@@ -43,33 +53,33 @@ var otherFields = []Field{
 	{"Argv", Public},
 	{"Payload", Private},
 	{"Inputs", Private},
-	{"PathPrefix", Private},
-	{"AttachKey", Private},
+	{"PathPrefix", RawText | Ambient},
+	{"AttachKey", RawText},
 	{"EncryptedEnv", Private}, // It decrypts only for the owner and the command that it was made for.
-	{"DirID", Unsealed},
+	{"DirID", Unsealed | RawText | Ambient},
 	{"Array", Public},
-	{"Workflow", Public}, // The API hides its content.
-	{"Owner", Public},    // Submitting overwrites the owner.
-	{"Parent", Public},
-	{"Depth", Public},
+	{"Workflow", Public},                  // The API hides its content.
+	{"Owner", Public | RawText | Ambient}, // Submitting overwrites the owner.
+	{"Parent", Public | Ambient},
+	{"Depth", Public | Ambient},
 	{"Needs", Public | Unsealed},
 	{"After", Public | Unsealed},
-	{"Singleton", Public | Unsealed},
+	{"Singleton", Public | Unsealed | Ambient},
 	{"Requires", Public | Unsealed},
 	{"Debounce", Public | Unsealed | FirstRun}, // Submitting overwrites its references to other tasks.
 
-	{"Seal", Managed | Unsealed},
+	{"Seal", Managed | Unsealed | RawText},
 	{"Edited", Managed | Unsealed}, // Its digest depends on private fields.
 	{"Control", Managed | Public},
 	{"Task", Managed | Public},
 	{"Schedule", Managed | Public},
-	{"HookOf", Managed | Public},
+	{"HookOf", Managed | Public | RawText},
 	{"ScheduledAt", Managed | Public | Unsealed},
-	{"StepOf", Managed | Public | Unsealed},
+	{"StepOf", Managed | Public | Unsealed | RawText},
 	{"Step", Managed | Public | Unsealed},
-	{"HeldWith", Managed | Public | Unsealed | FirstRun},
-	{"RetryOf", Managed | Public | Unsealed},
-	{"RetryRoot", Managed | Public | Unsealed},
+	{"HeldWith", Managed | Public | Unsealed | FirstRun | RawText},
+	{"RetryOf", Managed | Public | Unsealed | RawText},
+	{"RetryRoot", Managed | Public | Unsealed | RawText},
 	{"RetryPartial", Managed | Public | Unsealed},
 	{"RetryRemaining", Managed | Public | Unsealed | FirstRun},
 }

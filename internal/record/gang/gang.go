@@ -20,9 +20,6 @@ import (
 	"strings"
 )
 
-// Capability is the capability to run tasks whose spec has "nodes" or "attach_key".
-const Capability = "nodes"
-
 // MaxNodes is the largest number of workers per task. Their znodes must fit in one transaction.
 const MaxNodes = 300
 

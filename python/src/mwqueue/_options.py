@@ -88,6 +88,18 @@ class CommandOptions(Options, total=False):
     grace: Duration
 
 
+class WorkflowOptions(TypedDict, total=False):
+    """The options of a whole workflow."""
+
+    labels: Mapping[str, str]
+    key: str | None
+    unique: str | None
+    debounce: Duration
+    max_delay: Duration
+    successor: bool
+    webhook: str
+
+
 _FIELDS = {
     "secrets": "secret",
     "labels": "label",
@@ -111,18 +123,6 @@ _DEPENDENCIES = {
     "after_failed",
 }
 # End of the generated code.
-
-
-class WorkflowOptions(TypedDict, total=False):
-    """The options of a whole workflow."""
-
-    labels: Mapping[str, str]
-    key: str | None
-    unique: str | None
-    debounce: Duration
-    max_delay: Duration
-    successor: bool
-    webhook: str
 
 
 _CELERY_AND_RQ = {

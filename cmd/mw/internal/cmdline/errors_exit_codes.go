@@ -62,6 +62,14 @@ func Usagef(c *cli.Context, format string, args ...any) error {
 	return &Failure{Err: fmt.Errorf(format, args...), Code: ExitUsage, Hint: HelpHint(c)}
 }
 
+// AsUsage converts err to a usage error. It returns nil for nil.
+func AsUsage(c *cli.Context, err error) error {
+	if err == nil {
+		return nil
+	}
+	return Usagef(c, "%v", err)
+}
+
 func HelpHint(c *cli.Context) string {
 	if c == nil || c.Command == nil || c.Command.Name == "" || c.Command.Name == c.App.Name {
 		return `run "mw help" to list the commands`

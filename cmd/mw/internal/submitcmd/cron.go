@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -207,6 +208,6 @@ func newScheduleJSON(s ops.Schedule) scheduleJSON {
 
 // scheduleFlags returns the flags of "mw submit" that also apply to a recurring task.
 func scheduleFlags() []cli.Flag {
-	excluded := []string{"id-only", "each-from", "after-each", "dry-run", "schema", "ordered", "tag", "detach", "wait-if-full", "follow", "pty", "fetch", "inherit-files", "stdin", "name", "key", "key-for", "unique", "debounce", "max-delay", "successor", "at", "in", "after", "after-any", "after-failed"}
+	excluded := append(option.Names(option.NoCron), "id-only", "dry-run", "schema", "ordered", "tag", "detach", "wait-if-full", "follow", "pty", "fetch")
 	return slices.DeleteFunc(SubmitCommand().Flags, func(f cli.Flag) bool { return slices.Contains(excluded, f.Names()[0]) })
 }

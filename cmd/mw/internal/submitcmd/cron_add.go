@@ -149,19 +149,19 @@ func parseSchedule(c *cli.Context, first cronArgs) (task.Schedule, error) {
 	if c.IsSet("file") {
 		readSpec = scheduledWorkflow
 	}
-	spec, err := readSpec(c)
+	spec, err := readSpec(c, connect.WithClient)
 	if err != nil {
 		return s, err
 	}
 	s.Spec = task.Inline(spec.WithRequires().Encode())
-	if err := s.Validate(); err != nil {
-		return s, cmdline.Usagef(c, "%v", err)
-	}
-	return s, nil
+	return s, cmdline.AsUsage(c, s.Validate())
 }
 
+// A connector calls a function with a temporary connection. Only a schedule with inputs needs one for parsing.
+type connector func(*cli.Context, func(ops.Queue) error) error
+
 // scheduledTask reads the command, script or array of "mw cron add".
-func scheduledTask(c *cli.Context) (task.Spec, error) {
+func scheduledTask(c *cli.Context, withClient connector) (task.Spec, error) {
 	spec, err := ParseSpec(c, cmdline.Argv(c))
 	if err != nil {
 		return spec, err

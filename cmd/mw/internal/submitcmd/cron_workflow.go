@@ -4,13 +4,15 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/taskfile"
 	"github.com/urfave/cli/v2"
 )
 
 // scheduledWorkflow reads the workflow of "mw cron add --file".
-func scheduledWorkflow(c *cli.Context) (task.Spec, error) {
+func scheduledWorkflow(c *cli.Context, withClient connector) (task.Spec, error) {
 	if err := checkFlagsWithFile(c, "file", "param", "zone", "overlap", "missed", "jitter"); err != nil {
 		return task.Spec{}, err
 	}
@@ -25,7 +27,10 @@ func scheduledWorkflow(c *cli.Context) (task.Spec, error) {
 	case i >= 0:
 		return task.Spec{}, cmdline.Usagef(c, "%s: %s: a step of a recurring workflow can depend only on other steps", w.name, w.tasks[i].Name)
 	}
-	w.spec.Name = "" // The runs are named after the schedule.
+	if slices.ContainsFunc(w.file.Values, func(v taskfile.Value) bool { return v.Field == "name" }) {
+		console.Notef("warning: the workflow's name has no effect, because each run is named after the schedule")
+	}
+	w.spec.Name = ""
 	if slices.ContainsFunc(w.tasks, func(t fileTask) bool { return scratchFlag(t.flags) != "" }) {
 		err = withClient(c, func(client ops.Queue) error { return w.uploadInputs(c, client) })
 	}

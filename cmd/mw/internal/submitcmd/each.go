@@ -16,6 +16,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
+	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/values"
@@ -151,7 +152,13 @@ func applyValues(c *cli.Context, spec *task.Spec, a task.Array, columns []string
 	if c.IsSet("max-args") && c.Int("max-args") == 0 {
 		columns = nil // no value is appended
 	}
-	return applyArray(c, spec, a, columns)
+	a.MaxFails = cmp.Or(a.MaxFails, c.Int("max-fails"))
+	err := option.SetArray(spec, a, columns)
+	warnUnreplacedPlaceholders(c)
+	if len(columns) > 0 {
+		warnValuesAsCode(*spec)
+	}
+	return cmdline.AsUsage(c, err)
 }
 
 // submitEach uploads the inputs and submits the array. The recorder may be nil.

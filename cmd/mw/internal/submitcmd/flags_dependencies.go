@@ -2,7 +2,6 @@ package submitcmd
 
 import (
 	"errors"
-	"strings"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/internal/ops"
@@ -11,31 +10,14 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// parseDependencies parses the dependency flags. Only lists of IDs are split at commas,
-// because a key or name may contain commas.
+// parseDependencies parses the dependency flags.
 func parseDependencies(c *cli.Context) (all []ops.Dependency, err error) {
-	for _, f := range option.DependencyOptions() {
-		for _, text := range c.StringSlice(f.Name) {
-			e := ops.Dependency{Source: "--" + f.Name, After: f.After}
-			switch kind, value, _ := strings.Cut(text, "="); {
-			case value != "" && kind == "key":
-				e.Key = value
-			case value != "" && kind == "name":
-				e.Name = value
-			}
-			if e.Key+e.Name != "" {
-				all = append(all, e)
-				continue
-			}
-			for _, id := range strings.Split(text, ",") {
-				if e.Task, err = task.ParseID(strings.TrimSpace(id)); err != nil {
-					return nil, cmdline.Usagef(c, "%s: invalid task %q: want 42, task-0000000042, key=K or name=NAME", e.Source, id)
-				}
-				all = append(all, e)
-			}
-		}
+	in, _ := readOptions(c, func(o option.Option) bool { return o.Type == option.Tasks }) // Decoding a list cannot fail.
+	existing, _, err := option.ParseDependencies(in, nil)
+	for _, d := range existing {
+		all = append(all, ops.Dependency(d))
 	}
-	return all, nil
+	return all, cmdline.AsUsage(c, err)
 }
 
 // resolveDependencies resolves the dependency flags to task IDs and stores them in spec.

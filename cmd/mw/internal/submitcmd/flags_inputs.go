@@ -15,7 +15,6 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/data/blob"
@@ -59,8 +58,8 @@ func readInputs(c *cli.Context, spec *task.Spec) error {
 	if info, err := os.Stat(c.String("fetch")); err == nil && !info.IsDir() {
 		return cmdline.Usagef(c, "--fetch: %s is not a directory", c.String("fetch"))
 	}
-	if c.Bool("inherit-files") {
-		spec.Inputs = &task.Inputs{Inherit: true, Metadata: true}
+	if spec.Inputs != nil {
+		spec.Inputs.Metadata = true
 	}
 	return nil
 }
@@ -115,16 +114,6 @@ func checkInheritance(c *cli.Context, spec task.Spec, steps []task.StepAfter) er
 		return cmdline.Usagef(c, "--inherit-files cannot be used with --after-each; use --after, which provides the files of all elements")
 	}
 	return nil
-}
-
-// withClient calls the use function with a temporary connection.
-func withClient(c *cli.Context, use func(ops.Queue) error) error {
-	client, err := connect.OpenClient(c)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	return use(client)
 }
 
 // upload uploads the paths of --input, and a stdin that [readStdinPrefix] has found too long.

@@ -1,6 +1,7 @@
 package submitcmd
 
 import (
+	"cmp"
 	"os"
 	"slices"
 
@@ -41,26 +42,52 @@ func optionFlag(o option.Option) cli.Flag {
 	return &cli.StringFlag{Category: o.Group, Name: o.Name, Aliases: aliases, Usage: o.Help, DefaultText: o.Default}
 }
 
-// parseOptions passes the named flags to the shared parser. Without names, it passes all that the parser reads.
-func parseOptions(c *cli.Context, names ...string) (spec task.Spec, err error) {
-	values := make(map[string]any)
+// readOptions decodes the flags of the selected options for the shared parser.
+func readOptions(c *cli.Context, selected func(option.Option) bool) (in option.Input, err error) {
+	in = option.Input{Values: make(map[string]any), Unmet: func(name string) option.Verdict { return unmetFlag(c, name) }}
 	for _, o := range option.Table {
-		if o.Is(option.Custom) || len(names) > 0 && !slices.Contains(names, o.Name) || !c.IsSet(o.Name) {
-			continue
-		}
-		if values[o.Name], err = optionValue(c, o); err != nil {
-			return spec, err
+		if selected(o) && c.IsSet(o.Name) {
+			if in.Values[o.Name], err = optionValue(c, o); err != nil {
+				return in, err
+			}
 		}
 	}
-	spec, err = option.Parse(option.Input{Values: values, Unmet: func(name string) option.Verdict { return unmetFlag(c, name) }})
+	return in, nil
+}
+
+// parseOptions adds the selected options to a command. For a schedule, --env SHELL=… is the default of --shell,
+// like a SHELL line in a crontab.
+func parseOptions(c *cli.Context, command task.Spec, selected func(option.Option) bool) (task.Spec, error) {
+	in, err := readOptions(c, selected)
 	if err != nil {
-		return spec, cmdline.Usagef(c, "%v", err)
+		return command, err
 	}
-	return spec, nil
+	if env, ok := in.Values["env"].(map[string]string); ok && isSchedule(c) {
+		in.Values["shell"] = cmp.Or(c.String("shell"), env["SHELL"])
+	}
+	in.Command = command
+	spec, err := option.Parse(in)
+	return spec, cmdline.AsUsage(c, err)
 }
 
 func optionValue(c *cli.Context, o option.Option) (any, error) {
+	switch o.Name {
+	case "env":
+		return readEnv(c)
+	case "secret":
+		return readSecrets(c)
+	case "each":
+		return readItems(c)
+	case "stdin": // The caller reads the input after all flags have been validated.
+		return task.Stdin(nil), nil
+	case "on-failure", "on-success":
+		hook := task.Spec{Shell: c.String(o.Name)}
+		escapeInvalidUTF8(&hook)
+		return hook.Shell, nil
+	}
 	switch o.Type {
+	case option.Tasks:
+		return c.StringSlice(o.Name), nil
 	case option.Switch:
 		return c.Bool(o.Name), nil
 	case option.Number:

@@ -8,9 +8,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"unicode/utf8"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/record/secret"
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/task"
@@ -20,27 +22,68 @@ import (
 func isEach(c *cli.Context) bool     { return c.Command != nil && c.Command.Name == "each" }
 func isSchedule(c *cli.Context) bool { return c.Command != nil && c.Command.Name == "add" }
 
-// readShell stores --shell in spec and its hooks. For a schedule, --env SHELL=… has the same effect,
-// like a SHELL line in a crontab. As in cron, the caller's own SHELL is ignored.
-func readShell(c *cli.Context, spec *task.Spec) error {
-	shell := c.String("shell")
-	if isSchedule(c) {
-		shell = cmp.Or(shell, spec.Env["SHELL"])
-	}
-	if shell == "" {
-		return nil
-	}
-	used := false
-	for _, s := range []*task.Spec{spec, spec.OnSuccess, spec.OnFailure} {
-		if s != nil && s.Shell != "" && (s != spec || !c.IsSet("handler")) {
-			s.Interpreter, used = shell, true
+// readEnv decodes the --env flags.
+func readEnv(c *cli.Context) (env map[string]string, _ error) {
+	for _, pair := range c.StringSlice("env") {
+		if !utf8.ValidString(pair) {
+			return nil, cmdline.Usagef(c, "--env %q is not valid UTF-8", pair)
 		}
+		name, value, ok := strings.Cut(pair, "=")
+		name = strings.TrimSpace(name)
+		if name == "" {
+			return nil, cmdline.Usagef(c, "--env %q has no variable name", pair)
+		}
+		if !ok {
+			if value, ok = os.LookupEnv(name); !ok && isOptionalVariable(c, name) {
+				continue
+			} else if !ok {
+				return nil, cmdline.Usagef(c, "--env %s: this environment variable is not set", name)
+			}
+		}
+		if env == nil {
+			env = make(map[string]string)
+		}
+		env[name] = value
 	}
+	return env, nil
+}
+
+// readSecrets decodes the --secret flags.
+func readSecrets(c *cli.Context) (map[string]string, error) {
+	secrets := make(map[string]string)
+	for _, text := range c.StringSlice("secret") {
+		variable, name, renamed := strings.Cut(text, "=")
+		if !renamed {
+			name = variable
+		}
+		if err := cmp.Or(secret.CheckName(name), secret.CheckVariable(variable)); err != nil {
+			return nil, cmdline.Usagef(c, `--secret: %v; write --secret NAME or --secret VAR=NAME, and store the value with "mw secret set NAME"`, err)
+		}
+		if renamed && name != variable && name == os.Getenv(variable) {
+			return nil, cmdline.Usagef(c, `--secret %s=… needs the name of a secret, but got the value of $%[1]s; store the value with "mw secret set %[1]s"`, variable)
+		}
+		secrets[variable] = name
+	}
+	return secrets, nil
+}
+
+// givenVariables returns a map whose keys are the variables that flags have set. These variables
+// must not be copied from this shell, where they may hold a secret's value.
+func givenVariables(spec *task.Spec) map[string]string {
+	given := make(map[string]string)
+	maps.Copy(given, spec.Env)
+	maps.Copy(given, spec.Secrets)
+	return given
+}
+
+// warnUnusedShell warns if --shell was typed, but neither the task nor a hook is a command line.
+func warnUnusedShell(c *cli.Context, spec task.Spec) {
+	isUnused := c.String("shell") != "" && spec.Interpreter == "" && spec.OnSuccess == nil && spec.OnFailure == nil
+	isFlag := func(arg string) bool { return arg == "--shell" || strings.HasPrefix(arg, "--shell=") }
 	// The shell may be a default from the environment or from a workflow file, which has no arguments.
-	if !used && c.Args().Present() && slices.ContainsFunc(cmdline.Argv(c), func(arg string) bool { return arg == "--shell" || strings.HasPrefix(arg, "--shell=") }) {
+	if isUnused && c.Args().Present() && slices.ContainsFunc(cmdline.Argv(c), isFlag) {
 		console.Notef("warning: --shell has no effect, because it applies only to a command line in one quoted string")
 	}
-	return nil
 }
 
 // readExport copies environment variables to spec according to --export. By default, only "mw each"

@@ -1,150 +1,22 @@
 package submitcmd
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
-	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/internal/api"
-	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/option"
-	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/task"
-	"github.com/urfave/cli/v2"
 )
-
-// settings maps options to their values, as typed after a flag.
-type settings map[string]string
-
-// A parsedTask is everything that a front end passes on to the queue.
-type parsedTask struct {
-	Spec     task.Spec
-	Elements submit.Elements
-	After    []ops.Dependency
-	Inputs   []string `json:",omitempty"`
-}
-
-func (p parsedTask) String() string {
-	for i := range p.After {
-		p.After[i].Source = "" // Only error messages use it.
-	}
-	// Only the CLI requires workers that restore file metadata.
-	p.Spec = p.Spec.WithoutFileMetadata()
-	data, _ := json.Marshal(p) // a parsed task always has an encoding
-	return string(data)
-}
-
-func (s settings) flags() (flags []string) {
-	for name, value := range s {
-		flags = append(flags, "--"+name+"="+value)
-	}
-	return flags
-}
-
-// document returns the settings as a JSON object that is valid both as a request and as a step.
-func (s settings) document() string {
-	fields := map[string]any{"run": "echo"}
-	for name, value := range s {
-		switch option.Find(name).Type {
-		case option.Number, option.Switch:
-			fields[name] = json.RawMessage(value)
-		case option.Pairs:
-			k, v, _ := strings.Cut(value, "=")
-			fields[name] = map[string]string{k: v}
-		default:
-			fields[name] = value
-		}
-	}
-	data, _ := json.Marshal(fields) // an invalid example yields no document, which every front end refuses
-	return string(data)
-}
-
-// runAction parses the arguments as those of the command, and calls action instead of running it.
-func runAction(command *cli.Command, args []string, action cli.ActionFunc) error {
-	command.Action = action
-	return cmdline.NewApp(cmdline.Program{}, command).Run(append([]string{"mw", command.Name}, args...))
-}
-
-func fromFlags(_ *testing.T, s settings) (p parsedTask, err error) {
-	args := append(s.flags(), "echo")
-	if s["handler"] != "" {
-		args = append(s.flags(), `"echo"`)
-	}
-	err = runAction(SubmitCommand(), args, func(c *cli.Context) (err error) {
-		if p.Spec, err = ParseSpec(c, append([]string{"mw", "submit"}, args...)); err != nil {
-			return err
-		}
-		p.After, _ = parseDependencies(c) // ParseSpec has validated them.
-		p.Inputs = c.StringSlice("input")
-		p.Elements, err = readArray(c, &p.Spec)
-		return err
-	})
-	return p, err
-}
-
-func workflowOf(t *testing.T, tasks string, flags ...string) (w *workflowFile, err error) {
-	path := filepath.Join(t.TempDir(), "w.yaml")
-	if err := os.WriteFile(path, []byte("tasks: "+tasks), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	err = runAction(SubmitCommand(), append(flags, "--file", path), func(c *cli.Context) (err error) {
-		if err = checkFlagsWithFile(c, "file", "key"); err == nil {
-			w, err = readWorkflow(c)
-		}
-		return err
-	})
-	return w, err
-}
-
-func fromFile(t *testing.T, s settings) (parsedTask, error) {
-	w, err := workflowOf(t, "{step: "+s.document()+"}")
-	if err != nil {
-		return parsedTask{}, err
-	}
-	step := w.tasks[0]
-	step.spec.Name = strings.TrimPrefix(step.spec.Name, "step")
-	after, err := parseDependencies(step.flags)
-	return parsedTask{step.spec, step.elements, after, step.flags.StringSlice("input")}, err
-}
-
-func fromJSON(_ *testing.T, s settings) (p parsedTask, err error) {
-	var batch api.TaskOrBatch
-	if err := json.Unmarshal([]byte(s.document()), &batch); err != nil {
-		return p, err
-	}
-	if p.After, _, err = batch[0].Dependencies(nil); err == nil {
-		p.Spec, p.Elements, err = batch[0].Spec()
-	}
-	return p, err
-}
-
-func forWorkflow(t *testing.T, s settings) (parsedTask, error) {
-	w, err := workflowOf(t, "{step: echo}", s.flags()...)
-	if err != nil {
-		return parsedTask{}, err
-	}
-	after, err := parseDependencies(w.flags)
-	return parsedTask{Spec: w.spec, After: after}, err
-}
-
-func forSchedule(_ *testing.T, s settings) (p parsedTask, err error) {
-	err = runAction(cronAddCommand(), append(s.flags(), `"echo"`), func(c *cli.Context) (err error) {
-		if p.Inputs = c.StringSlice("input"); len(p.Inputs) == 0 { // Uploading needs a cluster.
-			p.Spec, err = scheduledTask(c)
-		}
-		return err
-	})
-	return p, err
-}
 
 // exampleSettings returns the settings of a kind of task with the option's prerequisites, without and with the option.
 func exampleSettings(o option.Option, kind settings) (without, with settings) {
@@ -163,57 +35,146 @@ func exampleSettings(o option.Option, kind settings) (without, with settings) {
 	return without, with
 }
 
+// A cell holds a front end's results without and with an option.
+type cell struct {
+	option        option.Option
+	without, with parsedTask
+	baseErr, err  error
+}
+
+func newCell(t *testing.T, o option.Option, kind settings, parse frontEnd) cell {
+	c := cell{option: o}
+	without, with := exampleSettings(o, kind)
+	c.without, c.baseErr = parse(t, without)
+	c.with, c.err = parse(t, with)
+	return c
+}
+
+func (c cell) after(next stage) cell {
+	if c.baseErr == nil {
+		c.without, c.baseErr = next(c.without)
+	}
+	if c.err == nil {
+		c.with, c.err = next(c.with)
+	}
+	return c
+}
+
+// check requires either a refusal that names the option, or the expected effect on the task.
+func (c cell) check(t *testing.T, where string, wantEffect bool) {
+	t.Helper()
+	synonym := map[string]string{"unique": "key", "nodes": "multi-node", "max-mem": "max_mem", "inherit-files": "input", "each": "array"}[c.option.Name]
+	if c.option.Group == option.Hooks {
+		synonym = "hook"
+	}
+	text := fmt.Sprint(c.err)
+	if _, rest, ok := strings.Cut(text, "w.yaml"); ok { // The path contains the test's name, and thus the option.
+		text = rest
+	}
+	switch {
+	case c.err == nil:
+		if got := c.with.String() != c.without.String(); got != wantEffect {
+			t.Errorf("%s: the option has an effect: %t, want %t", where, got, wantEffect)
+		}
+	case c.baseErr != nil: // A prerequisite is refused, and has its own cell.
+	case c.option.Type == option.Tasks && strings.Contains(text, "can depend only on"):
+	case !strings.Contains(text, c.option.Name) && !strings.Contains(text, cmp.Or(synonym, c.option.Name)):
+		t.Errorf("%s: the refusal does not name the option: %v", where, c.err)
+	}
+}
+
 // Each option changes each kind of task or is refused, and all front ends that accept it build the same task.
 func TestEveryOptionOnEveryKind(t *testing.T) {
-	kinds := map[string]settings{"single": nil, "array": {"array": "1-3"}, "fan-out": {"each-from": "7"}, "handler": {"handler": "call"}}
+	kinds := map[string]settings{"single": nil, "element": {"array": "1-3"}, "fan-out": {"each-from": "7"}, "handler": {"handler": "call"}}
 	for _, o := range option.Table {
 		t.Run(o.Name, func(t *testing.T) {
-			effect := func(kind, front string, parse func(*testing.T, settings) (parsedTask, error)) (parsedTask, error) {
-				without, with := exampleSettings(o, kinds[kind])
-				got, err := parse(t, with)
-				if base, _ := parse(t, without); err == nil && got.String() == base.String() {
-					t.Errorf("%s, %s: the option is ignored", kind, front)
-				}
-				return got, err
+			for name, kind := range kinds {
+				checkKind(t, o, name, kind)
 			}
-			_, _ = effect("single", "whole workflow", forWorkflow) // may be refused
-			_, _ = effect("single", "schedule", forSchedule)
-			for kind := range kinds {
-				var results []string
-				compare := func(front string, parse func(*testing.T, settings) (parsedTask, error)) {
-					got, err := effect(kind, front, parse)
-					switch {
-					case err == nil:
-						results = append(results, got.String())
-						checkRerun(t, o.Field, got.Spec)
-					case front == "step" && strings.Contains(err.Error(), "whole workflow"):
-					case kind == "single":
-						t.Errorf("%s: %v", front, err)
-					default:
-						t.Logf("%s, %s: %v", kind, front, err)
-						results = append(results, "refused")
-					}
-				}
-				compare("step", fromFile)
-				if !o.Is(option.NoFlag) && o.Name != "stdin" { // The flag --stdin takes no text.
-					compare("flags", fromFlags)
-				}
-				if !o.Is(option.Local) {
-					compare("JSON", fromJSON)
-				}
-				if len(slices.Compact(slices.Clone(results))) > 1 {
-					t.Errorf("%s: the front ends disagree:\n%s", kind, strings.Join(results, "\n"))
-				}
-			}
+			checkWorkflows(t, o)
+			checkHooks(t, o)
+			newCell(t, o, nil, changesFromFlags).check(t, "new value for a retry, flags", true)
+			newCell(t, o, nil, changesFromJSON).check(t, "new value for a retry, JSON", true)
 		})
 	}
 }
 
-func checkRerun(t *testing.T, f option.Field, spec task.Spec) {
-	t.Helper()
-	isSet := func(s task.Spec) bool { return f.Name != "" && !reflect.ValueOf(s).FieldByName(f.Name).IsZero() }
-	if kept := isSet(spec.Again("task-0000000001")); isSet(spec) && kept == f.Is(option.FirstRun) {
-		t.Errorf("a rerun keeps %s: %t, which contradicts the table", f.Name, kept)
+var frontEnds = map[string]frontEnd{"flags": fromFlags, "file": fromFile, "JSON": fromJSON}
+
+// checkKind checks a kind of task alone, and as a step, a hook, a retry and a scheduled run.
+func checkKind(t *testing.T, o option.Option, name string, kind settings) {
+	isFirstRunOnly := o.Field.Is(option.FirstRun) || slices.Contains([]string{"debounce", "max-delay", "successor"}, o.Name)
+	var results []string
+	for front, parse := range frontEnds {
+		c, where := newCell(t, o, kind, parse), name+", "+front
+		c.check(t, where, true)
+		c.after(asStep).check(t, "step, "+where, true)
+		c.after(asHook).check(t, "hook, "+where, true)
+		c.after(asRetry).check(t, "retried, "+where, !isFirstRunOnly)
+		switch {
+		case c.err == nil:
+			results = append(results, c.with.String())
+		case front == "flags" && (o.Is(option.NoFlag) || o.Name == "stdin"): // The flag --stdin takes no text.
+		case front == "JSON" && o.Is(option.Local):
+		case front == "file" && strings.Contains(c.err.Error(), "whole workflow"):
+		case kind == nil:
+			t.Errorf("%s: %v", where, c.err)
+		default:
+			results = append(results, "refused")
+		}
+	}
+	if len(slices.Compact(slices.Clone(results))) > 1 {
+		t.Errorf("%s: the front ends disagree:\n%s", name, strings.Join(results, "\n"))
+	}
+	for front, parse := range map[string]frontEnd{"flags": scheduleFromFlags, "file": scheduleFromFile, "JSON": fromJSON} {
+		newCell(t, o, kind, parse).after(asScheduledRun).check(t, "scheduled, "+name+", "+front, true)
+	}
+}
+
+func checkWorkflows(t *testing.T, o option.Option) {
+	for front, parse := range map[string]frontEnd{"flags": workflowFromFlags, "file": workflowFromFile, "JSON": workflowFromJSON} {
+		c := newCell(t, o, nil, parse)
+		if c.check(t, "workflow, "+front, true); c.err != nil && o.Is(option.TopLevel) {
+			t.Errorf("workflow, %s: %v", front, c.err)
+		}
+	}
+	scheduled := map[string]frontEnd{"flags": scheduledWorkflowFromFlags, "file": scheduledWorkflowFromFile, "JSON": workflowFromJSON}
+	for front, parse := range scheduled {
+		isOverridden := front == "file" && o.Name == "name" // The schedule's name replaces it, with a warning.
+		newCell(t, o, nil, parse).after(asScheduledRun).check(t, "scheduled workflow, "+front, !isOverridden)
+	}
+}
+
+// checkHooks checks that a hook inherits exactly the documented options, and cannot be given others.
+func checkHooks(t *testing.T, o option.Option) {
+	isInherited := slices.Contains([]string{"name", "queue", "label", "secret", "shell", "on-failure"}, o.Name)
+	for front, parse := range frontEnds {
+		newCell(t, o, settings{"on-failure": "echo $DB"}, parse).after(hookOf).check(t, "the task's hook, "+front, isInherited)
+	}
+	nested := `{"run": "false", "on-failure": ` + settings{o.Name: o.Example}.document() + "}"
+	_, fileErr := workflowOf(t, "tasks: {step: "+nested+"}")
+	for _, err := range []error{fileErr, api.DecodeStrict([]byte(nested), new(api.TaskOrBatch))} {
+		if err == nil || !strings.Contains(err.Error(), "on-failure") {
+			t.Errorf("a hook with its own options: got %v, want an error about on-failure", err)
+		}
+	}
+}
+
+func TestFileErrorKeepsFlagsInAdvice(t *testing.T) {
+	_, err := fromFile(t, settings{"array": "1-2", "mem": "1G", "max-mem": "2G", "retries": "1"})
+	if err == nil || !strings.Contains(err.Error(), "mw resume --mem") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestNullValueIsOnlyForHandlers(t *testing.T) {
+	values := []json.RawMessage{[]byte(`"a"`), []byte("null")}
+	if _, _, err := (api.TaskRequest{Run: []byte(`"echo"`), Values: values}).Spec(); err == nil || !strings.Contains(err.Error(), "value 2") {
+		t.Errorf("command: got %v", err)
+	}
+	_, want, _ := workflow.Pack(values)
+	if _, got, err := (api.TaskRequest{Handler: "call", Values: values}).Spec(); err != nil || !reflect.DeepEqual(got.Values, want) {
+		t.Errorf("handler: got %v, %v", got, err)
 	}
 }
 
@@ -246,7 +207,7 @@ func TestStepReceivesItemsOfAnotherStep(t *testing.T) {
 		"echo load": " {}", "./load ${HOME}": " {}",
 		"echo {name}\n": "", "echo {}\n": "", "name={name}; echo ${name}": "", "./load $MW_INDEX": "", "for i in 1; do ./load; done": "",
 	} {
-		w, err := workflowOf(t, fmt.Sprintf("{list: ls, load: {each-from: list, run: %q}}", run))
+		w, err := workflowOf(t, fmt.Sprintf("tasks: {list: ls, load: {each-from: list, run: %q}}", run))
 		if err != nil {
 			t.Fatal(err)
 		}

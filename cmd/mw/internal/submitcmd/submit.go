@@ -245,7 +245,11 @@ func ParseSpec(c *cli.Context, argv []string) (task.Spec, error) {
 // parseSpecArgs is like [ParseSpec], but takes the positional arguments explicitly. args must be a
 // suffix of argv.
 func parseSpecArgs(c *cli.Context, argv, args []string) (task.Spec, error) {
-	spec, err := parseOptions(c)
+	spec, err := readCommand(c, argv, args)
+	if err != nil {
+		return spec, err
+	}
+	spec, err = parseOptions(c, spec, func(o option.Option) bool { return !o.Is(option.Custom) || o.Name == "handler" })
 	switch {
 	case err != nil:
 		return spec, err
@@ -255,6 +259,28 @@ func parseSpecArgs(c *cli.Context, argv, args []string) (task.Spec, error) {
 		return spec, cmdline.Usagef(c, "--key (or MW_SUBMIT_KEY) is empty")
 	case c.Bool("detach") && c.Bool("follow"):
 		return spec, cmdline.Usagef(c, "--follow cannot be combined with --detach")
+	}
+	if err := readInputs(c, &spec); err != nil {
+		return spec, err
+	}
+	if _, err := parseDependencies(c); err != nil {
+		return spec, err
+	}
+	if err := readExport(c, &spec); err != nil {
+		return spec, err
+	}
+	warnUnusedShell(c, spec)
+	warnUnsentVariables(c, spec)
+	if !utf8.ValidString(spec.Shell) && (isEach(c) || isFanOut(c)) { // The escaped line would run the values as code.
+		return spec, cmdline.Usagef(c, "the command line is not valid UTF-8: write other bytes as $'\\xe9'")
+	}
+	escapeInvalidUTF8(&spec)
+	return spec, cmdline.AsUsage(c, spec.Validate())
+}
+
+// readCommand returns the command or handler call in args, with its working directory.
+func readCommand(c *cli.Context, argv, args []string) (spec task.Spec, err error) {
+	switch spec.Dir = c.String("dir"); {
 	case c.Bool("here") && spec.Dir != "":
 		return spec, cmdline.Usagef(c, "give --here or --dir, not both")
 	case c.Bool("here"):
@@ -275,7 +301,7 @@ func parseSpecArgs(c *cli.Context, argv, args []string) (task.Spec, error) {
 		if err := readProgram(c, &spec, args); err != nil {
 			return spec, err
 		}
-	case args[0] == fromStdin && (spec.Key != "" || c.Bool("follow")):
+	case args[0] == fromStdin && (c.IsSet("key") || c.IsSet("unique") || c.Bool("follow")):
 		return spec, cmdline.Usagef(c, "--key, --unique and --follow apply to a single task and cannot be used with - (one task per line)")
 	case args[0] == fromStdin && c.Bool("stdin"):
 		return spec, cmdline.Usagef(c, "--stdin cannot be used when the commands are read from stdin (-)")
@@ -285,50 +311,7 @@ func parseSpecArgs(c *cli.Context, argv, args []string) (task.Spec, error) {
 	if spec.Handler == "" && strings.TrimSpace(args[0]) == "" {
 		return spec, cmdline.Usagef(c, "%s needs a command, got an empty string", cmdline.CommandName(c))
 	}
-	if err := cmp.Or(readInputs(c, &spec), readHooks(c, &spec)); err != nil {
-		return spec, err
-	}
-	if _, err := parseDependencies(c); err != nil {
-		return spec, err
-	}
-	if err := cmp.Or(readEnv(c, &spec), readSecrets(c, &spec), readShell(c, &spec), readExport(c, &spec)); err != nil {
-		return spec, err
-	}
-	warnUnsentVariables(c, spec)
-	if !utf8.ValidString(spec.Shell) && (isEach(c) || isFanOut(c)) { // The escaped line would run the values as code.
-		return spec, cmdline.Usagef(c, "the command line is not valid UTF-8: write other bytes as $'\\xe9'")
-	}
-	escapeInvalidUTF8(&spec)
-	if err := spec.Validate(); err != nil {
-		return spec, cmdline.Usagef(c, "%v", err)
-	}
 	return spec, nil
-}
-
-// readEnv validates the --env flags and stores them in spec.
-func readEnv(c *cli.Context, spec *task.Spec) error {
-	for _, pair := range c.StringSlice("env") {
-		if !utf8.ValidString(pair) {
-			return cmdline.Usagef(c, "--env %q is not valid UTF-8", pair)
-		}
-		name, value, ok := strings.Cut(pair, "=")
-		name = strings.TrimSpace(name)
-		if name == "" {
-			return cmdline.Usagef(c, "--env %q has no variable name", pair)
-		}
-		if !ok {
-			if value, ok = os.LookupEnv(name); !ok && isOptionalVariable(c, name) {
-				continue
-			} else if !ok {
-				return cmdline.Usagef(c, "--env %s: this environment variable is not set", name)
-			}
-		}
-		if spec.Env == nil {
-			spec.Env = make(map[string]string)
-		}
-		spec.Env[name] = value
-	}
-	return nil
 }
 
 // readProgram stores in spec a program and its arguments that were typed without a preceding "--".

@@ -19,7 +19,6 @@ import (
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
-	"github.com/mwqueue/mw/values"
 	"github.com/urfave/cli/v2"
 )
 
@@ -31,57 +30,39 @@ func elementFlags() []cli.Flag {
 	}
 }
 
-// readArray parses --array into spec and returns the selected elements.
-func readArray(c *cli.Context, spec *task.Spec) (e submit.Elements, err error) {
-	if isFanOut(c) {
-		return readFanOut(c, spec)
-	}
-	if !c.IsSet("array") {
-		for _, name := range []string{"ordered", "tag", "max-fails"} {
-			if c.IsSet(name) && os.Getenv("MW_SUBMIT_"+cmdline.EnvName(name)) == "" {
-				return e, cmdline.Usagef(c, "--%s requires --array", name)
-			}
-		}
-		return e, nil
-	}
-	if spec.Shell == fromStdin {
-		return e, cmdline.Usagef(c, "--array cannot be used with - (one task per line)")
-	}
-	if c.Bool("follow") {
-		return e, cmdline.Usagef(c, "--follow cannot be used with --array; each element's output is printed when the element finishes")
-	}
-	a, chosen, err := values.ParseNumbers(c.String("array"))
-	if err != nil {
-		return e, cmdline.Usagef(c, "--array: %v", err)
-	}
-	e.Chosen = chosen
-	return e, applyArray(c, spec, a, nil)
-}
+func isArrayOption(o option.Option) bool { return o.Group == option.Arrays }
 
-// applyArray makes spec a job array by storing the given array in it. It also validates the
-// command's placeholders against the given columns of input values.
-func applyArray(c *cli.Context, spec *task.Spec, a task.Array, columns []string) (err error) {
-	if a.MaxFails = cmp.Or(a.MaxFails, c.Int("max-fails")); a.MaxFails < 0 {
-		return cmdline.Usagef(c, "--max-fails is %d, must be at least 1", a.MaxFails)
+// readArray applies --array, --each or --each-from to spec, and returns the elements that are known.
+func readArray(c *cli.Context, spec *task.Spec) (submit.Elements, error) {
+	in, err := readOptions(c, isArrayOption)
+	if err := cmp.Or(err, checkElementOutput(c, *spec)); err != nil {
+		return submit.Elements{}, err
 	}
-	spec.Array = &a
-	switch err = spec.Validate(); {
-	case err != nil: // An unsupported shell explains more than a syntax error.
-	case spec.Handler != "": // A handler has no placeholders; without a payload, it receives the element's value.
-	case len(spec.Argv) > 0:
-		spec.Argv, err = values.FitArgv(spec.Argv, columns)
-	default:
-		spec.Shell, err = values.FitShell(spec.Shell, columns)
+	e, err := option.ParseArray(in, spec)
+	if isFanOut(c) || c.IsSet("array") {
+		warnUnreplacedPlaceholders(c)
 	}
-	warnUnreplacedPlaceholders(c)
-	if len(columns) > 0 {
+	if isFanOut(c) {
 		warnValuesAsCode(*spec)
 	}
-	if err == nil {
-		err = spec.Validate()
-	}
-	if err != nil {
-		return cmdline.Usagef(c, "%v", err)
+	return submit.Elements(e), cmdline.AsUsage(c, err)
+}
+
+// checkElementOutput rejects the ways to print output that need an array, or that exclude an array.
+func checkElementOutput(c *cli.Context, spec task.Spec) error {
+	switch {
+	case isFanOut(c) && (spec.Shell == fromStdin || c.Bool("follow")):
+		return cmdline.Usagef(c, "--each and --each-from cannot be used with --follow or with - (one task per line)")
+	case !isFanOut(c) && !c.IsSet("array"):
+		for _, name := range []string{"ordered", "tag"} {
+			if c.IsSet(name) && unmetFlag(c, name) == option.Refuse {
+				return cmdline.Usagef(c, "--%s requires --array", name)
+			}
+		}
+	case spec.Shell == fromStdin:
+		return cmdline.Usagef(c, "--array cannot be used with - (one task per line)")
+	case c.Bool("follow"):
+		return cmdline.Usagef(c, "--follow cannot be used with --array; each element's output is printed when the element finishes")
 	}
 	return nil
 }

@@ -155,10 +155,7 @@ func (s *batchScript) complete(c *cli.Context, spec *task.Spec, e submit.Element
 	if names := s.UnsetVariables(s.job, *spec); len(names) > 0 {
 		console.Notef("%s uses scheduler variables that will not be set: %s", s.Name, console.Abbreviate(strings.Join(names, ", "), 400))
 	}
-	if err := spec.Validate(); err != nil {
-		return cmdline.Usagef(c, "%v", err)
-	}
-	return nil
+	return cmdline.AsUsage(c, spec.Validate())
 }
 
 // completeJob sets the environment variables that sbatch would set, and prints notices about

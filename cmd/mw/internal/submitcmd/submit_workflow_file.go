@@ -230,30 +230,15 @@ func parseTask(c *cli.Context, t taskfile.Task, cache flagCache) (fileTask, erro
 	} else {
 		ft.elements, err = readArray(ft.flags, &ft.spec)
 	}
-	return ft, cmp.Or(err, readJobs(ft.flags, &ft.spec), ft.spec.Validate())
-}
-
-// readJobs stores the field "jobs" in a spec that already has its array.
-func readJobs(c *cli.Context, spec *task.Spec) error {
-	switch {
-	case c.Int("jobs") == 0:
-	case spec.Array == nil:
-		return cmdline.Usagef(c, "--jobs requires --array or --each")
-	default:
-		spec.Array.Together = c.Int("jobs")
-	}
-	return nil
+	return ft, cmp.Or(err, ft.spec.Validate())
 }
 
 // step returns the task as a step of a workflow's plan.
 func (t fileTask) step() task.Step {
 	s := task.Step{Name: t.Name, Spec: t.spec, Values: t.elements.Values, Chosen: workflow.Chosen(t.elements.Chosen)}
 	for _, l := range t.After {
-		for _, f := range option.DependencyOptions() {
-			if f.Name == l.Field {
-				s.After = append(s.After, task.StepAfter{Step: l.Task, If: f.After.If, Each: f.After.Each})
-			}
-		}
+		after := option.Find(l.Field).After
+		s.After = append(s.After, task.StepAfter{Step: l.Task, If: after.If, Each: after.Each})
 	}
 	// A placeholder stands for an existing task until its reference is resolved, so that the plan is valid.
 	if _, ok := t.Value("each-from"); ok {
@@ -262,7 +247,8 @@ func (t fileTask) step() task.Step {
 	return s
 }
 
-var flagInText = lazyregexp.New(`--([a-z][a-z-]+)`)
+// flagInText matches a flag, and the command before it in advice such as "mw resume --mem".
+var flagInText = lazyregexp.New(`(\bmw(?: [a-z]+)+ )?--([a-z][a-z-]+)`)
 
 // fileError adds the position in the workflow file to an error about task t. In usage errors, it
 // also rewrites flag names (--retries) as field names (retries).
@@ -271,14 +257,15 @@ func fileError(c *cli.Context, name string, t taskfile.Task, err error) error {
 	if !ok || f.Code != cmdline.ExitUsage {
 		return fmt.Errorf("%s: %s: %w", name, t.Name, err)
 	}
-	text, at := cmdline.ErrorText(f.Err), t.At
-	for _, found := range flagInText().FindAllStringSubmatch(text, -1) {
-		if v, ok := t.Value(found[1]); ok {
+	at := t.At
+	text := flagInText().ReplaceAllStringFunc(cmdline.ErrorText(f.Err), func(match string) string {
+		field := strings.TrimPrefix(match, "--") // Advice stays unchanged.
+		if v, ok := t.Value(field); ok && at == t.At {
 			at = v.At
-			break
 		}
-	}
-	return cmdline.Usagef(c, "%s", withFileName(name, &taskfile.Error{Place: at, Text: fmt.Sprintf("%s: %s", t.Name, flagInText().ReplaceAllString(text, "$1"))}))
+		return field
+	})
+	return cmdline.Usagef(c, "%s", withFileName(name, &taskfile.Error{Place: at, Text: t.Name + ": " + text}))
 }
 
 // withWorkflowHint adds recovery advice to the error of a failed workflow submit.

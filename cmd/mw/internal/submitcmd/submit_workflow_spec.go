@@ -117,23 +117,17 @@ func (w *workflowFile) readOptions(c *cli.Context, format taskfile.Format) (err 
 	}
 	for _, v := range values {
 		switch v.Field {
-		case "name":
-			s.Name = given.Name
 		case "unique":
 			if s.Key != "" {
 				return cmdline.Usagef(c, "give the workflow a key or a unique key, not both")
 			}
 			s.Key, s.Unique = given.Key, true
-		case "on-failure":
-			s.OnFailure = given.OnFailure
-		case "on-success":
-			s.OnSuccess = given.OnSuccess
-		case "label":
-			s.Labels = given.Labels
-		case "webhook":
-			s.Webhook = given.Webhook
 		case "at", "in", "debounce", "successor":
 			s.At, s.Delay, s.Debounce = given.At, given.Delay, given.Debounce
+		default:
+			if field := option.Find(v.Field).Field; field.Name != "" {
+				field.In(s).Set(field.In(&given))
+			}
 		}
 	}
 	w.spec = workflow.PrepareHooks(w.spec)

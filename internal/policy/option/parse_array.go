@@ -1,0 +1,110 @@
+package option
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+	"github.com/mwqueue/mw/values"
+)
+
+// Elements holds the data that an array stores beside its spec. It has the fields of submit.Elements.
+type Elements struct {
+	Values [][]byte
+	Chosen []array.Range
+}
+
+// ParseArray applies the options of the group [Arrays] to the result of [Parse].
+func ParseArray(in Input, spec *task.Spec) (e Elements, err error) {
+	if err := CheckArray(in); err != nil {
+		return e, err
+	}
+	var shape task.Array
+	var columns []string
+	switch {
+	case in.has("each-from"): // A fan-out must be valid as an array, but the master sets the real array.
+		err = SetArray(spec, task.Array{Count: 1}, workflow.ItemFields(*spec))
+		spec.Array = nil
+		return e, err
+	case in.has("array"):
+		if shape, e.Chosen, err = values.ParseNumbers(valueOf[string](in, "array")); err != nil {
+			return e, in.errorf("--array: %v", err)
+		}
+	case in.has("each"):
+		items := valueOf[[]json.RawMessage](in, "each")
+		if shape, e.Values, err = workflow.Pack(items); err == nil && spec.Handler == "" {
+			columns, err = commonColumns(items)
+		}
+		if err != nil {
+			return e, err
+		}
+	default:
+		return e, nil
+	}
+	shape.Together, shape.MaxFails = cmp.Or(valueOf[int](in, "jobs"), shape.Together), valueOf[int](in, "max-fails")
+	return e, SetArray(spec, shape, columns)
+}
+
+// CheckArray rejects conflicting options of the group [Arrays].
+func CheckArray(in Input) error {
+	each := "each"
+	if in.Quote {
+		each = "values"
+	}
+	switch isArray := in.has("array") || in.has("each"); {
+	case in.has("array") && in.has("each"), isArray && in.has("each-from"):
+		return in.errorf("give only one of --array, --%s and --each-from", each)
+	case !isArray && valueOf[int](in, "jobs") != 0:
+		return in.errorf("--jobs requires --array or --%s", each)
+	case !isArray && in.has("max-fails") && in.Unmet("max-fails") != Drop:
+		return in.errorf("--max-fails requires --array or --%s", each)
+	}
+	return nil
+}
+
+// SetArray makes spec a job array, and fits its command's placeholders to the columns of the values.
+func SetArray(spec *task.Spec, shape task.Array, columns []string) (err error) {
+	if shape.MaxFails < 0 {
+		return fmt.Errorf("max-fails is %d, must be at least 1", shape.MaxFails)
+	}
+	spec.Array = &shape
+	typed := *spec
+	switch {
+	case spec.Handler != "": // A handler has no placeholders; without a payload, it receives the element's value.
+	case len(spec.Argv) > 0:
+		spec.Argv, err = values.FitArgv(spec.Argv, columns)
+	default:
+		spec.Shell, err = values.FitShell(spec.Shell, columns)
+	}
+	if err != nil {
+		return cmp.Or(typed.Validate(), err) // An unsupported shell explains more than a syntax error.
+	}
+	return spec.Validate()
+}
+
+// commonColumns returns the columns that all values of a command must share.
+func commonColumns(items []json.RawMessage) (columns []string, _ error) {
+	for i, value := range items {
+		names, cells, err := array.Columns(value)
+		if value[0] != '{' { // Only the fields of an object have names.
+			names = make([]string, len(cells))
+		}
+		switch {
+		case string(value) == "null":
+			err = errors.New(`a command cannot receive null; write "" for an empty argument`)
+		case i == 0:
+			columns = names
+		case err == nil && !slices.Equal(names, columns):
+			err = errors.New("its fields differ from those of the first value")
+		}
+		if err != nil {
+			return nil, fmt.Errorf("value %d: %w", i+1, err)
+		}
+	}
+	return columns, nil
+}

@@ -1,0 +1,57 @@
+package option
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/mwqueue/mw/task"
+)
+
+// A Dependency selects existing tasks by ID, idempotency key or name.
+type Dependency struct {
+	task.After
+	Key, Name string
+	Source    string // the option, for error messages
+}
+
+// dependencyOptions lists the options of the type [Tasks], in the order in which a spec stores their
+// dependencies. Key digests depend on this order.
+var dependencyOptions = []Option{Find("after"), Find("after-any"), Find("after-failed"), Find("each-from"), Find("after-each")}
+
+// ParseDependencies parses the options of the type [Tasks]. The steps parameter maps the names of the steps in
+// the same workflow to their indexes. Only IDs are split at commas, because a key or name may contain commas.
+func ParseDependencies(in Input, steps map[string]int) (existing []Dependency, within []task.StepAfter, err error) {
+	for _, o := range dependencyOptions {
+		source := "--" + o.Name
+		if in.Quote {
+			source = o.Name
+		}
+		for _, text := range valueOf[[]string](in, o.Name) {
+			step, isStep := steps[text]
+			switch kind, value, _ := strings.Cut(text, "="); {
+			case isStep:
+				within = append(within, task.StepAfter{Step: step, If: o.After.If, Each: o.After.Each})
+			case value != "" && kind == "key":
+				existing = append(existing, Dependency{After: o.After, Key: value, Source: source})
+			case value != "" && kind == "name":
+				existing = append(existing, Dependency{After: o.After, Name: value, Source: source})
+			default:
+				for id := range strings.SplitSeq(text, ",") {
+					d := Dependency{After: o.After, Source: source}
+					if d.Task, err = task.ParseID(strings.TrimSpace(id)); err != nil {
+						return nil, nil, invalidTask(source, id, steps != nil)
+					}
+					existing = append(existing, d)
+				}
+			}
+		}
+	}
+	return existing, within, nil
+}
+
+func invalidTask(source, text string, inWorkflow bool) error {
+	if inWorkflow {
+		return fmt.Errorf("%s: unknown task %.40q: want an ID, key=K, name=NAME or a task of the same workflow", source, text)
+	}
+	return fmt.Errorf("%s: invalid task %.40q: want 42, task-0000000042, key=K or name=NAME", source, text)
+}
