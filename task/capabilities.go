@@ -17,13 +17,14 @@ import (
 // [Spec.Requires]. Workers publish the list in their [Registration], and masters in their [Term].
 // If a new spec field must not be ignored by older versions, it needs a new capability.
 func Words() []string {
-	var all [len(otherCapabilities) + len(fieldCapabilities)]string // Workers call Words per task, so avoid an allocation.
-	return append(append(all[:0], otherCapabilities[:]...), fieldCapabilities[:]...)
+	// Workers call Words for each task. An array avoids an allocation.
+	all := [1 + len(fieldCapabilities) + len(otherCapabilities)]string{"requires"}
+	return append(append(all[:1], fieldCapabilities[:]...), otherCapabilities[:]...)
 }
 
 // otherCapabilities lists the capabilities that no field of a spec implies.
 var otherCapabilities = [...]string{
-	"requires", WordDrain, WordSchedule, WordAfterRetries, ControlEdit, bulk.Capability, backlog.Capability,
+	WordDrain, WordSchedule, WordAfterRetries, ControlEdit, bulk.Capability, backlog.Capability,
 	payloadlist.Capability, cronsyntax.Capability, owners.Capability, lease.Capability,
 }
 

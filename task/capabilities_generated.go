@@ -2,7 +2,9 @@
 
 package task
 
-import "github.com/mwqueue/mw/internal/record/keylimit"
+import (
+	"github.com/mwqueue/mw/internal/record/keylimit"
+)
 
 // fieldCapabilities lists the capabilities that a spec's fields can require.
 var fieldCapabilities = [...]string{

@@ -46,7 +46,8 @@ func optionFlag(o option.Option) cli.Flag {
 func readOptions(c *cli.Context, selected func(option.Option) bool) (in option.Input, err error) {
 	in = option.Input{Values: make(map[string]any), Unmet: func(name string) option.Verdict { return unmetFlag(c, name) }}
 	for _, o := range option.Table {
-		if selected(o) && c.IsSet(o.Name) {
+		// The names of a repeatable flag share their values, but each name is set separately.
+		if selected(o) && (c.IsSet(o.Name) || o.Short != "" && c.IsSet(o.Short)) {
 			if in.Values[o.Name], err = optionValue(c, o); err != nil {
 				return in, err
 			}

@@ -216,3 +216,15 @@ func TestStepReceivesItemsOfAnotherStep(t *testing.T) {
 		}
 	}
 }
+
+func TestShortFlagsEqualLongFlags(t *testing.T) {
+	for _, o := range option.Table {
+		if o.Short == "" {
+			continue
+		}
+		want, _ := fromFlags(t, settings{o.Name: o.Example})
+		if got, err := fromFlags(t, settings{o.Short: o.Example}); err != nil || got.String() != want.String() {
+			t.Errorf("-%s: got %v, %v, want %v", o.Short, got, err, want)
+		}
+	}
+}
