@@ -12,6 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator/zkconn"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/minheap"
 )
 
 // A Directory selects what [Session.WatchDirectory] watches.
@@ -363,27 +364,7 @@ func (f *firedReads) take() []*childWatch {
 }
 
 // pendingReads is a min-heap of reads, ordered by the time at which they are due.
-type pendingReads []*childWatch
+type pendingReads = minheap.Indexed[*childWatch]
 
-func (q pendingReads) Len() int { return len(q) }
-
-func (q pendingReads) Less(i, j int) bool { return q[i].due.Before(q[j].due) }
-
-func (q pendingReads) Swap(i, j int) {
-	q[i], q[j] = q[j], q[i]
-	q[i].index, q[j].index = i+1, j+1
-}
-
-func (q *pendingReads) Push(x any) {
-	r := x.(*childWatch)
-	*q = append(*q, r)
-	r.index = len(*q)
-}
-
-func (q *pendingReads) Pop() any {
-	last := len(*q) - 1
-	r := (*q)[last]
-	(*q)[last], r.index = nil, 0
-	*q = (*q)[:last]
-	return r
-}
+func (r *childWatch) Before(other *childWatch) bool { return r.due.Before(other.due) }
+func (r *childWatch) SetIndex(i int)                { r.index = i + 1 }

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/master/board"
 )
 
@@ -63,10 +64,7 @@ func (l *debouncer) setCalm(calm bool) {
 	defer l.mu.Unlock()
 	if l.delayed && (!calm || !l.leading) {
 		l.delayed = calm
-		select {
-		case l.hurry <- struct{}{}:
-		default:
-		}
+		wakeup.Send(l.hurry)
 	}
 	l.leading, l.calm = true, calm
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/keylimit"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/master/board"
 )
 
@@ -91,10 +92,7 @@ func (j *keyJournal) run() {
 func (j *keyJournal) serviceNow() time.Time { return j.term.Began().Add(time.Since(j.began)) }
 
 func (j *keyJournal) notify() {
-	select {
-	case j.written <- struct{}{}:
-	default:
-	}
+	wakeup.Send(j.written)
 }
 
 func (j *keyJournal) compact(ctx context.Context) error {

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 )
 
 // Config configures [Run].
@@ -202,10 +204,7 @@ func (r *runner) finish(e actionResult) {
 		r.screen.Say(e.err.Error(), true)
 	default:
 		r.screen.Say(e.text, false)
-		select {
-		case r.refresh <- struct{}{}:
-		default:
-		}
+		wakeup.Send(r.refresh)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/data/spool"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/metrics"
 	"github.com/mwqueue/mw/worker/output"
 )
@@ -81,10 +82,7 @@ func (b *blobAccess) spooledBytes(cfg *Config) int64 {
 }
 
 func (b *blobAccess) notify() {
-	select {
-	case b.changed <- struct{}{}:
-	default:
-	}
+	wakeup.Send(b.changed)
 }
 
 // spoolScope keeps the output of another cluster's tasks out of this cluster's store.

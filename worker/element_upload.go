@@ -11,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/data/spool"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/worker/output"
 	"github.com/mwqueue/mw/worker/turns"
 )
@@ -49,10 +50,7 @@ func (s *silentElements) add(key segmentKey, records []blobstore.SilentElement) 
 		s.pending = make(map[segmentKey][]blobstore.SilentElement)
 	}
 	s.pending[key], s.count = append(s.pending[key], records...), s.count+len(records)
-	select {
-	case s.added <- struct{}{}:
-	default:
-	}
+	wakeup.Send(s.added)
 }
 
 func (s *silentElements) take() (pending map[segmentKey][]blobstore.SilentElement) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/record/workerhealth"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -40,10 +41,7 @@ func (h *healthTracker) update(change func()) {
 	before := h.now
 	change()
 	if h.now.failing = h.streak.Failing(); h.now != before {
-		select {
-		case h.changed <- struct{}{}:
-		default:
-		}
+		wakeup.Send(h.changed)
 	}
 }
 

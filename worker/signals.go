@@ -15,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/internal/record/signals"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/sys/proctree"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
 	"github.com/rs/zerolog"
@@ -218,10 +219,7 @@ func isUnanswered(r signals.Request) bool { return r.Answer == nil }
 func (i *instance) handleRecord(data []byte) (drain []byte, isNew bool) {
 	requests := signals.Requests(data)
 	if slices.ContainsFunc(requests, isUnanswered) {
-		select {
-		case i.signalsPending <- struct{}{}:
-		default:
-		}
+		wakeup.Send(i.signalsPending)
 	}
 	hadSignals := i.hadSignals
 	if i.hadSignals = len(requests) > 0; i.hadSignals {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 	"github.com/mwqueue/mw/zkserver/session"
 )
@@ -51,10 +52,7 @@ func (s *syncBatcher) add(c *conn) {
 		s.waiting = append(s.waiting, c)
 	}
 	s.mu.Unlock()
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	wakeup.Send(s.wake)
 }
 
 // run confirms batches of syncs with the confirm function, until ctx ends or that function fails.

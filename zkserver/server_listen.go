@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/zkserver/certs"
 	"github.com/mwqueue/mw/zkserver/operators"
 )
@@ -143,14 +144,7 @@ func (s *Server) serveConn(ctx context.Context, nc net.Conn, p portMode, conns *
 }
 
 // sleep returns after d or when ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
-	}
-}
+func sleep(ctx context.Context, d time.Duration) { _ = ctxtime.Sleep(ctx, d) }
 
 // TLS configures TLS for client connections. The zero value disables it.
 type TLS struct {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/record/uncharged"
+	"github.com/mwqueue/mw/internal/sys/minheap"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -145,7 +146,7 @@ func (a *Array) restoreBackoffs(busy []array.Range, now time.Time) {
 				}
 				if free.First <= free.Last {
 					a.progress.Hold(free)
-					a.backoffs.add(now.Add(time.Duration(record.Again)), free)
+					a.addBackoff(now.Add(time.Duration(record.Again)), free)
 				}
 			}
 		}
@@ -260,29 +261,18 @@ func (a *Array) dropFinished(ended array.Range) {
 }
 
 // backoffs is a min-heap of the element ranges that are in retry backoff.
-type backoffs []backoff
+type backoffs = minheap.Of[backoff]
 
 type backoff struct {
 	at int64 // Unix milliseconds
 	array.Range
 }
 
-func (w backoffs) Len() int { return len(w) }
+func (b backoff) Before(other backoff) bool { return b.at < other.at }
 
-func (w backoffs) Less(i, j int) bool { return w[i].at < w[j].at }
-
-func (w backoffs) Swap(i, j int) { w[i], w[j] = w[j], w[i] }
-
-func (w *backoffs) Push(x any) { *w = append(*w, x.(backoff)) }
-
-func (w *backoffs) Pop() any {
-	last := len(*w) - 1
-	x := (*w)[last]
-	*w = (*w)[:last]
-	return x
+func (a *Array) addBackoff(at time.Time, r array.Range) {
+	heap.Push(&a.backoffs, backoff{at.UnixMilli() + 1, r})
 }
-
-func (w *backoffs) add(at time.Time, r array.Range) { heap.Push(w, backoff{at.UnixMilli() + 1, r}) }
 
 // Resume requeues the elements whose retry backoff has elapsed.
 func (a *Array) Resume(now time.Time) {

@@ -217,7 +217,7 @@ func (a *Array) Written(now time.Time) {
 				continue
 			}
 			if s.Again > 0 {
-				a.backoffs.add(p.Created.Add(time.Duration(s.Again)), rangeOf(s))
+				a.addBackoff(p.Created.Add(time.Duration(s.Again)), rangeOf(s))
 			} else {
 				a.release(rangeOf(s))
 			}

@@ -140,7 +140,7 @@ func (b *Board) rangeRead(q Question, r *record, a Answer, isLatest bool) {
 		r.deaths = uint16(min(a.Assignment.Lost, b.unrunnable.maxLost))
 		if _, has := w.assigned[q.Unit]; has && !w.alive {
 			l := lostUnit{assignmentKey: assignmentKey{q.Unit, q.Worker}, assignment: a.Assignment, owed: a.Owed, version: a.Version}
-			b.recovery.lost.add(l)
+			b.recovery.addLost(l)
 		}
 	}
 }

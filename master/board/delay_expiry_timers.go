@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/internal/sys/minheap"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -74,18 +75,9 @@ type timer struct {
 }
 
 // A timerHeap is a min-heap of timers.
-type timerHeap []timer
+type timerHeap = minheap.Of[timer]
 
-func (h timerHeap) Len() int           { return len(h) }
-func (h timerHeap) Less(i, j int) bool { return h[i].at < h[j].at }
-func (h timerHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *timerHeap) Push(t any)        { *h = append(*h, t.(timer)) }
-func (h *timerHeap) Pop() any {
-	last := len(*h) - 1
-	t := (*h)[last]
-	*h = (*h)[:last]
-	return t
-}
+func (t timer) Before(other timer) bool { return t.at < other.at }
 
 // retryAfter sets a retry timer, which fires only if the unit is still in its current state.
 func (ts *timers) retryAfter(u Unit, r *record, after time.Duration) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/sys/minheap"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -340,15 +341,6 @@ type keyTimer struct {
 }
 
 // keyTimers is a min-heap of timers.
-type keyTimers []keyTimer
+type keyTimers = minheap.Of[keyTimer]
 
-func (h keyTimers) Len() int           { return len(h) }
-func (h keyTimers) Less(i, j int) bool { return h[i].at < h[j].at }
-func (h keyTimers) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *keyTimers) Push(t any)        { *h = append(*h, t.(keyTimer)) }
-func (h *keyTimers) Pop() any {
-	last := len(*h) - 1
-	t := (*h)[last]
-	(*h)[last], *h = keyTimer{}, (*h)[:last]
-	return t
-}
+func (t keyTimer) Before(other keyTimer) bool { return t.at < other.at }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/record/deaths"
+	"github.com/mwqueue/mw/internal/sys/minheap"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -29,24 +30,13 @@ type lostUnit struct {
 }
 
 // lostUnits is a min-heap, with the oldest unit first.
-type lostUnits []lostUnit
+type lostUnits = minheap.Of[lostUnit]
 
-func (h lostUnits) Len() int           { return len(h) }
-func (h lostUnits) Less(i, j int) bool { return h[i].unit.compare(h[j].unit) < 0 }
-func (h lostUnits) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *lostUnits) Push(l any)        { *h = append(*h, l.(lostUnit)) }
-func (h *lostUnits) Pop() any {
-	last := len(*h) - 1
-	l := (*h)[last]
-	if *h = (*h)[:last]; last == 0 {
-		*h = nil // release the backing array
-	}
-	return l
-}
+func (l lostUnit) Before(other lostUnit) bool { return l.unit.compare(other.unit) < 0 }
 
-func (h *lostUnits) add(units ...lostUnit) {
+func (lr *lossRecovery) addLost(units ...lostUnit) {
 	for _, l := range units {
-		heap.Push(h, l)
+		heap.Push(&lr.lost, l)
 	}
 }
 
@@ -218,7 +208,7 @@ func (b *Board) assignedRead(q Question, r *record, a Answer) {
 	case r.holders > 1 || a.Spec.Control != "":
 		b.workers.markObsolete(w, q.Unit)
 	default:
-		b.recovery.lost.add(lostUnit{
+		b.recovery.addLost(lostUnit{
 			assignmentKey: assignmentKey{q.Unit, q.Worker}, assignment: a.Assignment, version: a.Version,
 			charged: a.Charged, cancelled: a.Cancelled, once: a.Spec.AtMostOnce, assignedAt: a.AssignedAt,
 		})
@@ -234,7 +224,7 @@ const recoveryBatch = 16
 func (p *planner) recoverLost() {
 	b, lr := p.b, &p.b.recovery
 	for w := range b.workers.drain(toRecover) {
-		lr.lost.add(w.deferred...)
+		lr.addLost(w.deferred...)
 		w.deferred = nil
 	}
 	if b.reads.orphansInFlight > 0 && len(lr.lost) < recoveryBatch {
@@ -260,7 +250,7 @@ func (p *planner) recoverLost() {
 			p.add(p.recoverTask(l, w, r))
 		}
 	}
-	lr.lost.add(unsettled...)
+	lr.addLost(unsettled...)
 }
 
 // deregister deletes the registration of a worker that was found dead before its session expired.

@@ -32,6 +32,7 @@ import (
 	"container/heap"
 	"time"
 
+	"github.com/mwqueue/mw/internal/sys/minheap"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/timetable"
 )
@@ -203,28 +204,10 @@ func (b *Book) Done(s Step, made task.ID, now time.Time, err error) {
 }
 
 // wakeQueue is a min-heap of schedules, ordered by the time of their next step.
-type wakeQueue []*entry
+type wakeQueue = minheap.Indexed[*entry]
 
-func (q wakeQueue) Len() int { return len(q) }
-
-func (q wakeQueue) Less(i, j int) bool { return q[i].at.Before(q[j].at) }
-
-func (q wakeQueue) Swap(i, j int) {
-	q[i], q[j] = q[j], q[i]
-	q[i].index, q[j].index = i+1, j+1
-}
-
-func (q *wakeQueue) Push(e any) {
-	*q = append(*q, e.(*entry))
-	e.(*entry).index = len(*q)
-}
-
-func (q *wakeQueue) Pop() any {
-	last := len(*q) - 1
-	e := (*q)[last]
-	*q, e.index = (*q)[:last], 0
-	return e
-}
+func (e *entry) Before(other *entry) bool { return e.at.Before(other.at) }
+func (e *entry) SetIndex(i int)           { e.index = i + 1 }
 
 // reschedule updates an entry's position in the queue after the entry has changed.
 func (b *Book) reschedule(e *entry) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/boottime"
 	"github.com/mwqueue/mw/internal/syntax/mask"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 )
 
 var errNotAdmitted = errors.New("guard: command not admitted")
@@ -104,14 +105,14 @@ func (g *guard) spawn(c *child) {
 		closeAll(files[1:]) // close before recording the PID, so that the reaper sees EOF on the pipes
 		files = files[:1]
 		g.spawned(c, fork, pid)
-		wake(g.forked)
+		wakeup.Send(g.forked)
 	}
 
 	if err != nil {
 		g.notSpawned(c, files[1:], err)
 		return
 	}
-	wake(g.begun)
+	wakeup.Send(g.begun)
 }
 
 func closeAll(files []uintptr) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/boottime"
 	"github.com/mwqueue/mw/internal/sys/rawio"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 )
 
 // responseTimeout is how long a guard may take to read a request or to kill commands. A guard that
@@ -127,7 +128,7 @@ func (p *link) handle(kind byte, payload []byte) error {
 			return err
 		}
 		if c := p.commands[id]; c != nil {
-			wake(c.interrupted)
+			wakeup.Send(c.interrupted)
 		}
 	case frameEnded:
 		var e End

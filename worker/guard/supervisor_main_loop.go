@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/boottime"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 )
 
 // drainGrace is how long the guard waits for EOF on a command's output after killing the command's
@@ -266,13 +267,5 @@ func (g *guard) close() {
 	defer g.mu.Unlock()
 	g.closing = true
 	g.revokeLocked(^uint64(0))
-	wake(g.forked)
-}
-
-// wake does a non-blocking send on ch.
-func wake(ch chan<- struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
+	wakeup.Send(g.forked)
 }

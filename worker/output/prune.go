@@ -8,6 +8,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 )
 
 const (
@@ -24,10 +26,7 @@ func (s *Store) pruneIfFull() {
 	if s.grown.Load() < s.cfg.Total/8 {
 		return
 	}
-	select {
-	case s.full <- struct{}{}:
-	default:
-	}
+	wakeup.Send(s.full)
 }
 
 // Reserve sets the part of the quota that files outside the store use.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/output"
@@ -129,10 +130,7 @@ func (s *Turns) isBehindLocked(now time.Time) bool {
 }
 
 func (s *Turns) wakeUp() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	wakeup.Send(s.wake)
 }
 
 // hurryLocked schedules the next report for the earliest allowed time.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/sys/rawio"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
@@ -144,10 +145,7 @@ func (cn *connection) queue(call *Call) bool {
 }
 
 func (cn *connection) wakeWriter() {
-	select {
-	case cn.wake <- struct{}{}:
-	default: // a wake-up is already pending
-	}
+	wakeup.Send(cn.wake)
 }
 
 // flush writes the requests that callbacks queued while readLoop was delivering replies. This is

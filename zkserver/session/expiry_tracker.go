@@ -6,6 +6,8 @@ import (
 	"iter"
 	"slices"
 	"time"
+
+	"github.com/mwqueue/mw/internal/sys/minheap"
 )
 
 // A Tracker tracks the deadline of each session. The caller passes in the time, so a Tracker is
@@ -178,28 +180,7 @@ func compareDeadlines(a, b *tracked) int {
 }
 
 // A deadlineHeap is a min-heap of sessions ordered by checkAt.
-type deadlineHeap []*tracked
+type deadlineHeap = minheap.Indexed[*tracked]
 
-func (q deadlineHeap) Len() int { return len(q) }
-
-func (q deadlineHeap) Less(i, j int) bool { return q[i].checkAt.Before(q[j].checkAt) }
-
-func (q deadlineHeap) Swap(i, j int) {
-	q[i], q[j] = q[j], q[i]
-	q[i].index, q[j].index = i, j
-}
-
-// Push and Pop are for container/heap.
-func (q *deadlineHeap) Push(x any) {
-	s := x.(*tracked)
-	s.index = len(*q)
-	*q = append(*q, s)
-}
-
-func (q *deadlineHeap) Pop() any {
-	last := len(*q) - 1
-	s := (*q)[last]
-	(*q)[last] = nil
-	*q = (*q)[:last]
-	return s
-}
+func (s *tracked) Before(other *tracked) bool { return s.checkAt.Before(other.checkAt) }
+func (s *tracked) SetIndex(i int)             { s.index = i }

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"syscall"
+
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 )
 
 // rotate seals the active segment, which is already durable, and starts the next segment. The new
@@ -82,10 +84,7 @@ func (l *Log) takeSpare() (string, error) {
 			name := l.spares[n-1]
 			l.spares = l.spares[:n-1]
 			l.mu.Unlock()
-			select {
-			case l.wanted <- struct{}{}:
-			default:
-			}
+			wakeup.Send(l.wanted)
 			return name, nil
 		}
 		l.mu.Unlock()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/zkserver/client"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
@@ -202,10 +203,7 @@ func (w *writer) run(ctx context.Context, path string) {
 		}
 		w.mu.Unlock()
 		if !errors.Is(err, client.ErrConnectionLost) {
-			select {
-			case w.updated <- struct{}{}:
-			default:
-			}
+			wakeup.Send(w.updated)
 			if err != nil {
 				return
 			}

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/mwqueue/mw/internal/sys/filetree"
 )
 
 // A Dir is a [Backend] in a directory, with one file per object. Only the directory's owner can
@@ -31,7 +33,7 @@ func CreateDir(root string) (*Dir, error) {
 	if err := d.write(Marker, strings.NewReader("")); err != nil {
 		return nil, err
 	}
-	if err := syncDir(filepath.Dir(root)); err != nil {
+	if err := filetree.SyncDir(filepath.Dir(root)); err != nil {
 		return nil, err
 	}
 	return OpenDir(root)
@@ -132,7 +134,7 @@ func (d *Dir) write(key string, r io.Reader) error {
 	// Sync every ancestor, because a concurrent upload may have created it without syncing it yet.
 	for dir := key; dir != "." && err == nil; {
 		dir = path.Dir(dir)
-		err = syncDir(d.path(dir))
+		err = filetree.SyncDir(d.path(dir))
 	}
 	return err
 }
@@ -152,18 +154,6 @@ func (d *Dir) Overwrite(key string, data []byte) error {
 		return err
 	}
 	return f.Sync()
-}
-
-func syncDir(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	if err := f.Sync(); !errors.Is(err, syscall.EINVAL) { // some network file systems cannot sync directories
-		return err
-	}
-	return nil
 }
 
 // Get implements [Backend].

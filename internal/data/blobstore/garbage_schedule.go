@@ -8,13 +8,11 @@ import (
 
 	"github.com/mwqueue/mw/internal/record/bulk"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 )
 
 func (v *Service) requestCollection() {
-	select {
-	case v.collect <- struct{}{}:
-	default:
-	}
+	wakeup.Send(v.collect)
 }
 
 // collectInterval is the time between garbage collections.

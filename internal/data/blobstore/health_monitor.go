@@ -17,6 +17,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/sys/diskspace"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -309,10 +310,7 @@ func (b *servedBackend) Size(ctx context.Context, key string) (int64, error) {
 
 func (b *servedBackend) observe(err error) error {
 	if err != nil && !errors.Is(err, blob.ErrNotFound) {
-		select {
-		case b.failures <- struct{}{}:
-		default:
-		}
+		wakeup.Send(b.failures)
 	}
 	return err
 }

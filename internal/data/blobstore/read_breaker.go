@@ -8,6 +8,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 )
 
 // Each outage that closely follows another doubles these two times. A store that is merely slow therefore
@@ -67,10 +68,7 @@ func (b *ReadBreaker) Trip(err error) bool {
 	if time.Since(b.recovered) > relapseTime {
 		b.doublings = 0
 	}
-	select {
-	case b.tripped <- struct{}{}:
-	default:
-	}
+	wakeup.Send(b.tripped)
 	return true
 }
 

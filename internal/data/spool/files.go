@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/sys/filetree"
 )
 
 // Each blob is one file, named NUMBER_KIND_KEY. The number has 16 hex digits and gives the upload order.
@@ -96,7 +97,7 @@ func (s *Spool) copyAll(first uint64, items []Item) (entries []*entry, err error
 		}
 		entries = append(entries, e)
 	}
-	if err := cmp.Or(syncDir(s.cfg.Dir), syncDir(filepath.Dir(s.cfg.Dir))); err != nil {
+	if err := cmp.Or(filetree.SyncDir(s.cfg.Dir), filetree.SyncDir(filepath.Dir(s.cfg.Dir))); err != nil {
 		removeFiles(entries)
 		return nil, err
 	}
@@ -136,18 +137,6 @@ func writeItem(w io.Writer, item Item) error {
 	defer source.Close()
 	_, err = io.Copy(w, blob.Verify(source, blob.RefOf(item.Key)))
 	return err
-}
-
-func syncDir(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	if err := f.Sync(); !errors.Is(err, syscall.EINVAL) { // some network file systems cannot sync directories
-		return err
-	}
-	return nil
 }
 
 // removeFiles deletes the entries' copies, and returns the space that they took.

@@ -20,6 +20,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 )
 
 // Config configures a [Spool].
@@ -162,10 +163,7 @@ func (s *Spool) add(items []Item, cause error) error {
 	if began {
 		s.cfg.Log.Warn().Err(cause).Msg("cannot upload to the blob store; spooling uploads")
 	}
-	select {
-	case s.added <- struct{}{}:
-	default:
-	}
+	wakeup.Send(s.added)
 	return err
 }
 

@@ -29,12 +29,6 @@ func Parse(text string) (name string, err error) {
 	return "", fmt.Errorf("unknown signal %.40q: want a name such as USR1 or SIGTERM, or a number from 1 to %d", text, len(names))
 }
 
-// Number returns the number that a signal has on Linux, or 0 if the signal is unknown.
-func Number(text string) int {
-	name, _ := Parse(text)
-	return slices.Index(names, name) + 1
-}
-
 // The targets of a signal. The empty target means Main.
 const (
 	Main  = "main"  // the process that the worker started, or the programs of a command line

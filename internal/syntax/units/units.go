@@ -8,13 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/syntax/cronsyntax"
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 )
 
-var (
-	plainNumber = lazyregexp.New(`^[+-]?[0-9.]+$`)
-	days        = lazyregexp.New(`[0-9.]+d`)
-)
+var plainNumber = lazyregexp.New(`^[+-]?[0-9.]+$`)
 
 // ParseDuration is [time.ParseDuration] with two extensions: days, as in 1d12h, and a plain number
 // of seconds, as sleep and flock accept.
@@ -22,13 +20,7 @@ func ParseDuration(text string) (time.Duration, error) {
 	if plainNumber().MatchString(text) {
 		text += "s"
 	}
-	return time.ParseDuration(days().ReplaceAllStringFunc(text, func(part string) string {
-		n, err := strconv.ParseFloat(part[:len(part)-1], 64)
-		if err != nil {
-			return part
-		}
-		return strconv.FormatFloat(24*n, 'f', -1, 64) + "h"
-	}))
+	return time.ParseDuration(cronsyntax.DaysAsHours(text))
 }
 
 // ParseRange parses a range of durations such as 1s..10m. A single duration is both ends of the range.

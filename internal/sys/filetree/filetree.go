@@ -4,6 +4,7 @@ package filetree
 
 import (
 	"cmp"
+	"errors"
 	"io/fs"
 	"os"
 	"path"
@@ -105,4 +106,17 @@ func (h *HardLinks) Add(name string, info fs.FileInfo) string {
 	}
 	h.first[id] = name
 	return ""
+}
+
+// SyncDir syncs a directory, if the file system supports that.
+func SyncDir(dir string) error {
+	d, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	err = d.Sync()
+	if errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
+		err = nil
+	}
+	return errors.Join(err, d.Close())
 }

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/zkserver/ensemble/raftlog"
 	"github.com/mwqueue/mw/zkserver/wal"
 )
@@ -61,7 +62,7 @@ func (t *Sender) Add(m *pb.Message) {
 	t.mu.Lock()
 	t.waiting = append(slices.DeleteFunc(t.waiting, func(w *pb.Message) bool { return w.GetTo() == m.GetTo() }), m)
 	t.mu.Unlock()
-	wake(t.Wake)
+	wakeup.Send(t.Wake)
 }
 
 // Take removes and returns the queued transfers.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 	"github.com/mwqueue/mw/zkserver/ensemble/raftlog"
 	"github.com/mwqueue/mw/zkserver/wal"
@@ -132,7 +133,7 @@ func (t *Store) Turn(ctx context.Context, c capture) error {
 		c.request.done <- result{id: wal.SnapshotID{Index: c.Index, Term: c.Term}, err: err}
 	}
 	t.busy.Store(false)
-	wake(t.Idle)
+	wakeup.Send(t.Idle)
 	return nil
 }
 
@@ -174,13 +175,5 @@ func (t *Store) create(id wal.SnapshotID, c capture) (*wal.SnapshotWriter, error
 func discard(state io.WriterTo) {
 	if d, ok := state.(interface{ Discard() }); ok {
 		d.Discard()
-	}
-}
-
-// wake does a non-blocking send on a channel with capacity 1.
-func wake(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }

@@ -9,6 +9,8 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 )
 
 var errDropped = errors.New("tcp: the queue was full, and frames were dropped")
@@ -69,10 +71,7 @@ func (q *queue) put(o outgoing) {
 }
 
 func (q *queue) signal() {
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
+	wakeup.Send(q.wake)
 }
 
 // take removes and returns all items. The spent parameter is a slice from an earlier call, which

@@ -14,6 +14,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 )
 
@@ -207,10 +208,7 @@ func (t *Transport) SetMembers(others []ensemble.Member) {
 			}
 		}
 	}
-	select {
-	case t.membersChanged <- struct{}{}:
-	default:
-	}
+	wakeup.Send(t.membersChanged)
 }
 
 // SendRaft implements ensemble.Transport.

@@ -7,10 +7,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
+	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/urfave/cli/v2"
 )
@@ -107,7 +107,7 @@ func writeAtomically(name string, fill func(*os.File) error) error {
 	if err := renameNoReplace(f.Name(), name, os.Link); err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(name))
+	return filetree.SyncDir(filepath.Dir(name))
 }
 
 // renameNoReplace gives a file its final name without overwriting an existing file. It normally
@@ -135,19 +135,6 @@ func renameNoReplace(from, name string, link func(from, name string) error) erro
 		return errors.Join(err, os.Remove(name))
 	}
 	return nil
-}
-
-// syncDir syncs a directory, if the file system supports that.
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	err = d.Sync()
-	if errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
-		err = nil
-	}
-	return errors.Join(err, d.Close())
 }
 
 // argumentAndData returns the command's single argument and the server's data directory.
