@@ -288,7 +288,7 @@ func firstTaskFlag(c *cli.Context) string {
 	for _, f := range scheduleFlags() {
 		name := f.Names()[0]
 		isOther := slices.ContainsFunc(others, func(o cli.Flag) bool { return o.Names()[0] == name })
-		if variable := "MW_CRON_ADD_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_")); !isOther && c.IsSet(name) && os.Getenv(variable) == "" {
+		if variable := "MW_CRON_ADD_" + cmdline.EnvName(name); !isOther && slices.ContainsFunc(f.Names(), c.IsSet) && os.Getenv(variable) == "" {
 			return name
 		}
 	}

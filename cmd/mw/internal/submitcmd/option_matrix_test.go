@@ -16,6 +16,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/task"
+	"github.com/urfave/cli/v2"
 )
 
 // exampleSettings returns the settings of a kind of task with the option's prerequisites, without and with the option.
@@ -225,6 +226,14 @@ func TestShortFlagsEqualLongFlags(t *testing.T) {
 		want, _ := fromFlags(t, settings{o.Name: o.Example})
 		if got, err := fromFlags(t, settings{o.Short: o.Example}); err != nil || got.String() != want.String() {
 			t.Errorf("-%s: got %v, %v, want %v", o.Short, got, err, want)
+		}
+		found := ""
+		err := runAction(cronAddCommand(), settings{o.Short: o.Example}.flags(), func(c *cli.Context) error {
+			found = firstTaskFlag(c)
+			return nil
+		})
+		if err != nil || found != o.Name {
+			t.Errorf("a change of a schedule's times ignores -%s: %v", o.Short, err)
 		}
 	}
 }
