@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/zkserver/backup"
+	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 	"github.com/mwqueue/mw/zkserver/operators"
 	"github.com/mwqueue/mw/zkserver/wal"
@@ -63,7 +64,7 @@ func BackupDir(ctx context.Context, dir string, w io.Writer) error {
 		return fmt.Errorf("zkserver: %s is not the data directory of a server: %w", dir, err)
 	}
 	r := newReplica(1, new(atomic.Int64), func() time.Duration { return 0 })
-	ms, err := ensemble.Replay(ctx, ensemble.Config{Dir: dir, Machine: r})
+	ms, err := ensemble.Replay(ctx, ensemble.Config{Dir: dir, Machine: r, Version: command.Version})
 	if err != nil {
 		return fmt.Errorf("zkserver: %w", err)
 	}
