@@ -26,6 +26,9 @@ type File struct {
 	Servers  string // in the syntax of --servers; may be empty
 	Identity string // X509 or Digest
 
+	// Managed is true if "mw cluster" renews the file and keeps its list of servers current.
+	Managed bool
+
 	// Members holds the IDs of all current and former servers. It is set only in a server's file.
 	Members []Member
 
@@ -94,7 +97,7 @@ func parse(text []byte) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &File{Name: d.get("name"), Servers: d.get("servers"), Identity: d.get("identity")}
+	f := &File{Name: d.get("name"), Servers: d.get("servers"), Identity: d.get("identity"), Managed: d.get("managed") != ""}
 	if d.get("role") == "" {
 		return nil, errors.New(`has no line "role: …": ` + recopyHint)
 	}

@@ -76,6 +76,18 @@ func OpenAuthority(path string) (*Authority, error) {
 	return a, nil
 }
 
+// ParseAuthority is like [OpenAuthority], but takes the file's content.
+func ParseAuthority(text []byte) (*Authority, error) {
+	a, err := parseAuthority(text)
+	if err != nil {
+		return nil, fmt.Errorf("access: the authority %w", err)
+	}
+	return a, nil
+}
+
+// Encode returns the content of the authority's file, which includes its private key.
+func (a *Authority) Encode() ([]byte, error) { return a.encode() }
+
 // Save atomically writes the authority to path, readable only by its owner. It replaces any
 // existing file.
 func (a *Authority) Save(path string) error {

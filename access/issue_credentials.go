@@ -27,6 +27,8 @@ type Request struct {
 	Name  string    // the machine's name; for a server, its host in the server list
 	Hosts []string  // additional host names and IP addresses
 	Until time.Time // certificate expiry, capped at the authority's expiry
+
+	Managed bool // see [File].Managed
 }
 
 // String formats the request as one line, in the format of the authority file.
@@ -76,6 +78,9 @@ func (a *Authority) Issue(r Request) ([]byte, error) {
 	d := document{fields: []field{
 		{"role", r.Role.String()}, {"name", r.Name}, {"servers", a.Servers}, {"identity", a.Identity},
 	}}
+	if r.Managed {
+		d.fields = append(d.fields, field{"managed", "yes"})
+	}
 	if r.Role == task.RoleServer && a.Identity == X509 {
 		if err := a.assignMemberIDs(); err != nil {
 			return nil, err

@@ -34,6 +34,10 @@ type Config struct {
 	// resolved on every dial. Default: 127.0.0.1:2181.
 	Servers []string
 
+	// CurrentServers, if not nil, is called before each dial. Unless its result is empty, the result
+	// replaces Servers, so that a session follows changes of the membership.
+	CurrentServers func() []string
+
 	// Chroot is a prefix for all paths, such as "/a/b". It lets several applications share one
 	// service. [Session.EnsureTree] creates it if necessary. Default: none.
 	Chroot string

@@ -40,6 +40,7 @@ func openTransport(ctx context.Context, cfg Config, life *lifetime, lease *sessi
 	deadline, _ := ctx.Deadline()
 	t.dialer = zkconn.New(zkconn.Config{
 		Servers: cfg.Servers, Timeout: cfg.SessionTimeout, Dial: cfg.Dial, Log: cfg.Log, Deadline: deadline, Auth: cfg.Auth, OnHandshake: t.onHandshake,
+		CurrentServers: cfg.CurrentServers,
 	})
 	lib, events, err := zk.Connect(cfg.Servers, cfg.SessionTimeout,
 		zk.WithDialer(t.dialer.Dial), zk.WithHostProvider(t.dialer), zk.WithEventCallback(t.onEvent),
@@ -56,7 +57,11 @@ func openTransport(ctx context.Context, cfg Config, life *lifetime, lease *sessi
 		<-t.done
 		return nil, err
 	}
-	t.life.spawn(func() { t.keepLease(len(cfg.Servers)) })
+	servers := len(cfg.Servers)
+	if cfg.CurrentServers != nil {
+		servers = max(servers, 2) // More servers may join during the session.
+	}
+	t.life.spawn(func() { t.keepLease(servers) })
 	time.Sleep(zkconn.RaceDelay)
 	return t, nil
 }

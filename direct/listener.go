@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/portrange"
 	"github.com/mwqueue/mw/task"
 	"golang.org/x/sys/unix"
 )
@@ -67,7 +68,11 @@ type Listener struct {
 // The service parameter is ZooKeeper's address. If local is a loopback address and ZooKeeper also
 // listens on this machine's other addresses, Listen binds to all interfaces; see [Addrs]. Pass a
 // nil service to skip this check.
-func Listen(local, service net.Addr) (*Listener, error) {
+func Listen(local, service net.Addr) (*Listener, error) { return ListenInRange(local, service, "") }
+
+// ListenInRange is like [Listen], but uses a port from a range such as "7200-7299". An empty range
+// permits any port.
+func ListenInRange(local, service net.Addr, ports string) (*Listener, error) {
 	addr, ok := local.(*net.TCPAddr)
 	if !ok {
 		return nil, fmt.Errorf("direct: %v is not a TCP address", local)
@@ -80,14 +85,14 @@ func Listen(local, service net.Addr) (*Listener, error) {
 	if addr.IP.IsLoopback() && listensExternally(service) {
 		at = &net.TCPAddr{}
 	}
-	ln, err := net.ListenTCP("tcp", at)
+	ln, err := portrange.Listen(at.String(), ports)
 	if err != nil {
 		return nil, fmt.Errorf("direct: %w", err)
 	}
 	own := &net.TCPAddr{IP: addr.IP, Zone: addr.Zone, Port: ln.Addr().(*net.TCPAddr).Port}
 	secret := make([]byte, secretBytes)
 	_, _ = rand.Read(secret) // never fails
-	l := &Listener{ln: ln, tls: config, record: task.Direct{
+	l := &Listener{ln: ln.(*net.TCPListener), tls: config, record: task.Direct{
 		Addr: own.String(), Key: fingerprint, Secret: hex.EncodeToString(secret), Stack: stack(),
 	}}
 	l.ctx, l.stop = context.WithCancel(context.Background())

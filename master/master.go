@@ -17,6 +17,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/record/backlog"
 	"github.com/mwqueue/mw/internal/security/certexpiry"
+	"github.com/mwqueue/mw/internal/sys/portrange"
 	"github.com/mwqueue/mw/master/history"
 )
 
@@ -59,7 +60,7 @@ func New(cfg Config) (*Master, error) {
 	}
 	l := cfg.Listener
 	if l == nil {
-		if l, err = net.Listen("tcp", cfg.Listen); err != nil {
+		if l, err = portrange.Listen(cfg.Listen, cfg.Ports); err != nil {
 			return nil, fmt.Errorf("master: %w", err)
 		}
 	}
@@ -149,6 +150,10 @@ type Config struct {
 	// Listen is the address of the HTTP server. The active master publishes it in /master. Default:
 	// 127.0.0.1:0, a free port.
 	Listen string
+
+	// Ports is a range such as "7200-7299". Listeners without a fixed port use a port from this range.
+	// Default: any free port.
+	Ports string
 
 	// Listener, if not nil, is used instead of listening on the Listen address. The Master closes
 	// it.

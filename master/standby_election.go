@@ -243,7 +243,7 @@ func (c *candidate) logStandingBy(ctx context.Context) {
 // A closed port signals death, so call closePort only after all of the candidate's goroutines have
 // exited.
 func (c *candidate) listen() (closePort func()) {
-	l, err := direct.Listen(c.s.LocalAddr(), c.s.ServerAddr())
+	l, err := direct.ListenInRange(c.s.LocalAddr(), c.s.ServerAddr(), c.m.cfg.Ports)
 	if err != nil {
 		c.m.log.Info().Err(err).Msg("cannot listen for direct connections: standbys detect this master's death only when its session expires")
 		return func() {}

@@ -169,6 +169,11 @@ var accessTable = []struct {
 	{blobstorePath + "/stores/*", Access{Read: RoleViewer, Write: RoleMaster}},
 	{blobstorePath + "/servers/*", Access{Read: RoleViewer, Write: RoleMaster}},
 
+	// Only servers may use the records of "mw cluster", which include the key of the certificate authority.
+	{"/mw-cluster", Access{}},
+	{"/mw-cluster/*", Access{}},
+	{"/mw-cluster/*/*", Access{}},
+
 	{LocksPath, Access{Read: RoleViewer, Create: RoleClient, Delete: RoleClient}},
 	{GroupsPath, Access{Read: RoleViewer, Create: RoleClient, Delete: RoleClient}},
 }

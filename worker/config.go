@@ -71,6 +71,10 @@ type Config struct {
 	// serve output, because every local user could read it.
 	Listen string
 
+	// Ports is a range such as "7200-7299". Listeners without a fixed port use a port from this range.
+	// Default: any free port.
+	Ports string
+
 	// Listener is used in place of Listen when it is not nil. The Worker closes it.
 	Listener net.Listener
 

@@ -43,7 +43,7 @@ func (w *Worker) prepareJob(original *attempt, dir string) (a *attempt, remove f
 	a.spec.PathPrefix = strings.TrimSuffix(a.job.Bin+":"+a.spec.PathPrefix, ":")
 	a.spec.Env = jobVariables(a)
 	if a.job.Agent != nil {
-		a.job.Agent.ListenIP = cmp.Or(w.directIP, "127.0.0.1")
+		a.job.Agent.ListenIP, a.job.Agent.Ports = cmp.Or(w.directIP, "127.0.0.1"), w.cfg.Ports
 		a.spec.Shell, a.spec.Argv, a.spec.Env[step.AgentVariable] = "", w.cfg.Guard, "1"
 	}
 

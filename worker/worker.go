@@ -24,6 +24,7 @@ import (
 	"github.com/mwqueue/mw/internal/store/endpoints"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/sys/gopool"
+	"github.com/mwqueue/mw/internal/sys/portrange"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/worker/cgroup"
 	"github.com/mwqueue/mw/worker/gpu"
@@ -132,7 +133,7 @@ func New(cfg Config) (*Worker, error) {
 	}
 	listener := cfg.Listener
 	if listener == nil {
-		if listener, err = net.Listen("tcp", cfg.Listen); err != nil {
+		if listener, err = portrange.Listen(cfg.Listen, cfg.Ports); err != nil {
 			dir.close()
 			return nil, fmt.Errorf("worker: %w", err)
 		}
@@ -253,7 +254,7 @@ func (w *Worker) runSessions(ctx context.Context, drain <-chan struct{}) error {
 // listen opens the port through which masters detect the worker's death. The guard and the sentinel
 // hold the port too, so it refuses connections only after all three processes have exited.
 func (w *Worker) listen(s *coordinator.Session) *direct.Listener {
-	l, err := direct.Listen(s.LocalAddr(), s.ServerAddr())
+	l, err := direct.ListenInRange(s.LocalAddr(), s.ServerAddr(), w.cfg.Ports)
 	if err == nil {
 		var port *os.File
 		if port, err = l.File(); err == nil {

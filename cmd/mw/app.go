@@ -10,6 +10,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/clustercmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/daemoncmd"
+	"github.com/mwqueue/mw/cmd/mw/internal/hostcmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/servercmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/slurmcmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/submitcmd"
@@ -66,6 +67,7 @@ func builders() []builder {
 		{"cron", submitcmd.CronCommand},
 		{"slurm", slurmcmd.Command},
 		{"lock", zkcmd.LockCommand},
+		{"cluster", func() *cli.Command { return hostcmd.Command(daemoncmd.ParseWorkerFlags) }},
 		{"server", servercmd.ServerCommand},
 		{"master", daemoncmd.MasterCommand},
 		{"worker", daemoncmd.WorkerCommand},

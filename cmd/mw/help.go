@@ -80,7 +80,7 @@ var commandThemes = []struct{ title, names string }{
 	{"Inspect tasks", "ps top status explain graph events wait logs results files"},
 	{"Control tasks", "cancel retry resume edit signal requeue hold release"},
 	{"Manage workers, queues and limits", "workers drain undrain queue limit store secret"},
-	{"Run a cluster", "dev server master worker autoscale access"},
+	{"Run a cluster", "dev cluster server master worker autoscale access"},
 	{"Share a cluster", "token login logout owner audit"},
 	{"More", "doctor zk bench completion version help"},
 }

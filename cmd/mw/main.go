@@ -8,6 +8,7 @@
 //	taskcmd      ps, top, status, explain, events, wait, logs, results, report, files, cancel, retry, hold, release
 //	clustercmd   workers, drain, undrain, queue, limit, secret, webhook, owner, audit
 //	daemoncmd    dev, master, worker, autoscale, guard
+//	hostcmd      cluster
 //	servercmd    server, doctor
 //	slurmcmd     slurm
 //	accesscmd    access

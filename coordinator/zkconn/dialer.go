@@ -45,12 +45,15 @@ var errSessionOver = errors.New("session is over")
 var errShortConnection = errors.New("the connection ended soon after its handshake")
 
 // Config lists a session's servers and describes how to connect to them. All fields except Log,
-// Deadline and Auth are required.
+// CurrentServers, Deadline and Auth are required.
 type Config struct {
 	Servers []string      // "host:port"; tried in random order
 	Timeout time.Duration // the requested session timeout
 	Dial    func(ctx context.Context, network, addr string) (net.Conn, error)
 	Log     zerolog.Logger
+
+	// CurrentServers is called before each dial. A result that is not empty replaces Servers.
+	CurrentServers func() []string
 
 	// Deadline is when the caller stops waiting for the first connection. It limits the backoff.
 	Deadline time.Time
@@ -67,7 +70,8 @@ type Config struct {
 // A Dialer opens the connections of one session, one at a time, and can permanently disconnect the
 // session. It implements the library's zk.Dialer and zk.HostProvider.
 type Dialer struct {
-	cfg Config
+	cfg     Config
+	servers atomic.Pointer[[]string] // in the order of the dials; replaced only by Next
 
 	ctx  context.Context // cancelled when the session ends; interrupts dials and backoff
 	stop context.CancelFunc
@@ -80,7 +84,7 @@ type Dialer struct {
 	xids    atomic.Int32 // the session's xid counter
 
 	mu        sync.Mutex // protects the fields below
-	next      int        // round-robin position in cfg.Servers
+	next      int        // round-robin position in servers
 	failed    int        // dials since the last stable connection
 	hungUp    int        // consecutive handshakes in which the server closed the connection
 	timeouts  int        // dials and handshakes that timed out since the last stable connection
@@ -95,26 +99,38 @@ type Dialer struct {
 
 // New returns the dialer for one session.
 func New(cfg Config) *Dialer {
-	cfg.Servers = slices.Clone(cfg.Servers)
-	rand.Shuffle(len(cfg.Servers), func(i, j int) { cfg.Servers[i], cfg.Servers[j] = cfg.Servers[j], cfg.Servers[i] })
 	d := &Dialer{cfg: cfg, lastDial: make(chan struct{}), closing: make(chan struct{}), watches: newWatchSet()}
 	d.ctx, d.stop = context.WithCancel(context.Background())
+	d.setServers(cfg.Servers)
 	return d
+}
+
+// setServers replaces the list of servers, unless the new list is empty or has the same servers.
+func (d *Dialer) setServers(servers []string) {
+	servers = slices.Sorted(slices.Values(servers))
+	if old := d.servers.Load(); old != nil && (len(servers) == 0 || slices.Equal(servers, slices.Sorted(slices.Values(*old)))) {
+		return
+	}
+	rand.Shuffle(len(servers), func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
+	d.servers.Store(&servers)
 }
 
 // Init implements zk.HostProvider. It does nothing, because the servers come from [Config].
 func (d *Dialer) Init([]string) error { return nil }
 
 // Len implements zk.HostProvider.
-func (d *Dialer) Len() int { return len(d.cfg.Servers) }
+func (d *Dialer) Len() int { return len(*d.servers.Load()) }
 
 // Next implements zk.HostProvider. A true second result makes the library fail its queued requests
 // and check whether it was closed. Next returns true only after the session has ended; see
 // awaitClose.
 func (d *Dialer) Next() (string, bool) {
+	if d.cfg.CurrentServers != nil {
+		d.setServers(d.cfg.CurrentServers())
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	server := d.cfg.Servers[d.next%len(d.cfg.Servers)]
+	server := (*d.servers.Load())[d.next%d.Len()]
 	d.next++
 	return server, d.closed
 }
@@ -142,7 +158,7 @@ func (d *Dialer) Dial(network, addr string, _ time.Duration) (net.Conn, error) {
 // backoff waits before a dial. The delay grows each time all servers have been tried without
 // success. The first pass over the servers after a stable connection has no delay.
 func (d *Dialer) backoff() error {
-	servers := len(d.cfg.Servers)
+	servers := d.Len()
 	d.mu.Lock()
 	lastErr := d.lastErr
 	if !d.connected.IsZero() {
@@ -204,13 +220,13 @@ func (d *Dialer) overloadDelayLocked() time.Duration {
 // of clients that do so keep the server overloaded. A client with a session needs more attempts within its lease.
 func (d *Dialer) nextTimeouts() (dial, handshake time.Duration) {
 	first := max(min(d.cfg.Timeout/8, maxHandshakeTimeout), minHandshakeTimeout)
-	if len(d.cfg.Servers) == 1 {
+	if d.Len() == 1 {
 		first = oneHandshakeTimeout
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	round := max(0, d.failed-1) / len(d.cfg.Servers)
-	doublings, isPatient := min(round, d.timeouts, 10), len(d.cfg.Servers) == 1 && !d.hadSession
+	round := max(0, d.failed-1) / d.Len()
+	doublings, isPatient := min(round, d.timeouts, 10), d.Len() == 1 && !d.hadSession
 	if isPatient {
 		doublings *= 2
 	}
@@ -249,7 +265,7 @@ func (d *Dialer) dialed(addr string, nc net.Conn, handshakeTimeout time.Duration
 	}
 	// If every server has closed the connection during its handshake, the next handshake only checks
 	// whether the session exists.
-	d.current.checkOnly = d.hungUp%(len(d.cfg.Servers)+1) == len(d.cfg.Servers)
+	d.current.checkOnly = d.hungUp%(d.Len()+1) == d.Len()
 	return d.current, nil
 }
 

@@ -33,9 +33,13 @@ type Server struct {
 
 // Servers queries the status of each configured coordination server.
 func (d Direct) Servers(ctx context.Context) ([]Server, error) {
-	rows := make([]Server, len(d.Coordinator.Servers))
+	addrs := d.Coordinator.Servers
+	if current := d.Coordinator.CurrentServers; current != nil {
+		addrs = current()
+	}
+	rows := make([]Server, len(addrs))
 	var wg sync.WaitGroup
-	for i, addr := range d.Coordinator.Servers {
+	for i, addr := range addrs {
 		wg.Go(func() { rows[i] = d.serverStatus(ctx, addr) })
 	}
 	wg.Wait()

@@ -52,11 +52,17 @@ func (h *StoreHealth) addRisks() {
 	if slices.ContainsFunc(h.Masters, func(m StoreAccess) bool { return m.LowSpace }) {
 		h.add(ProblemSpace, almostFull, "the file system of "+h.URL+" has less than 5% free", remedies[StateFull])
 	}
+	const share = "give every master access, through a shared file system or S3, so that the store survives a failover"
+	var lacking []string
 	for _, m := range h.Masters {
-		if m.Error != "" {
-			h.add(ProblemFailover, fmt.Sprintf("the blob store is %s for the master on %s", m.State, m.Host), m.Error,
-				"give every master access, through a shared file system or S3, so that the store survives a failover")
+		if m.State == StateMissing && strings.HasPrefix(h.URL, "/") {
+			lacking = append(lacking, m.Host)
+		} else if m.Error != "" {
+			h.add(ProblemFailover, fmt.Sprintf("the blob store is %s for the master on %s", m.State, m.Host), m.Error, share)
 		}
+	}
+	if len(lacking) > 0 {
+		h.add(ProblemFailover, "the blob store is a directory that is not replicated", "it is missing on "+strings.Join(lacking, ", "), share)
 	}
 }
 

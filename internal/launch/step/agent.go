@@ -16,6 +16,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/mwqueue/mw/internal/sys/portrange"
 )
 
 // AgentVariable is the environment variable that selects the agent role.
@@ -82,7 +84,7 @@ func listen(job *Job) (a *agent, err error) {
 	if a.tls, err = a.key.tlsConfig(cfg.LauncherKey); err != nil {
 		return nil, err
 	}
-	a.listener, err = net.Listen("tcp", net.JoinHostPort(cfg.ListenIP, "0"))
+	a.listener, err = portrange.Listen(net.JoinHostPort(cfg.ListenIP, "0"), cfg.Ports)
 	return a, err
 }
 

@@ -45,6 +45,7 @@ type Endpoint struct {
 // An AgentConfig configures [RunAgent].
 type AgentConfig struct {
 	ListenIP    string // empty or unspecified for all interfaces
+	Ports       string // a range such as "7200-7299"; empty for any port
 	LauncherKey string // the only public key that may start steps
 
 	// Announce is the path of a FIFO that receives the agent's [Endpoint] as one line of JSON. If it

@@ -20,7 +20,7 @@ var layers = [][]string{
 	{"internal/data", "internal/launch"},
 	{"master", "worker", "submit", "internal/autoscale"},
 	{"internal/ops"},
-	{"internal/api", "internal/slurm"},
+	{"internal/api", "internal/slurm", "internal/cluster"},
 	{"internal/testing"},
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/access"
@@ -67,6 +68,9 @@ func configureDial(c *cli.Context, cfg *coordinator.Config, path string, file *a
 	}
 	current := file.Follow()
 	cfg.Role, cfg.Identities, cfg.Auth = file.Role, file.Identities, current.User
+	if file.Managed && cmdline.Global(c, "servers") == "" {
+		cfg.CurrentServers = func() []string { return strings.Split(current.File().Servers, ",") }
+	}
 	if file.Identity == access.X509 {
 		if err := file.CheckTime(time.Now()); err != nil {
 			return cmdline.WithHint(err, "%s", cmdline.AccessHint(err))

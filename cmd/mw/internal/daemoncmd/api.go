@@ -38,6 +38,7 @@ func apiListenFlag() cli.Flag {
 func apiFlags() []cli.Flag {
 	return []cli.Flag{
 		apiListenFlag(),
+		&cli.StringFlag{Name: "api-advertise", Usage: "announce `HOST` as the name or address under which other machines reach the API", DefaultText: "from --api-listen, or the host name"},
 		&cli.StringFlag{Name: "api-cert", Usage: "serve the API over HTTPS with the certificate in this PEM `FILE`; reloaded when it changes", DefaultText: "the access file's certificate, except on loopback"},
 		&cli.StringFlag{Name: "api-key", Usage: "PEM `FILE` with the private key for --api-cert", DefaultText: "the certificate's file"},
 	}
@@ -48,6 +49,9 @@ func serveAPI(c *cli.Context, servers coordinator.Config, dataDir string, log ze
 	addr := c.String("api-listen")
 	if addr == "none" {
 		return "", func() {}, nil
+	}
+	if name := c.String("api-advertise"); name != "" && access.CheckName(name) != nil {
+		return "", nil, cmdline.Usagef(c, "--api-advertise: %q is not a host name or IP address without a port", name)
 	}
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -85,7 +89,12 @@ func serveAPI(c *cli.Context, servers coordinator.Config, dataDir string, log ze
 	if cfg.TLS != nil {
 		url = "https://"
 	}
-	return url + coordinator.Advertise(cfg.Listener.Addr()), func() {
+	advertised := coordinator.Advertise(cfg.Listener.Addr())
+	if name := c.String("api-advertise"); name != "" {
+		_, port, _ := net.SplitHostPort(advertised)
+		advertised = net.JoinHostPort(name, port)
+	}
+	return url + advertised, func() {
 		cancel()
 		<-stopped
 	}, nil

@@ -54,6 +54,7 @@ Examples:
 			&cli.IntFlag{Name: "history-tasks", Value: 100_000, Usage: "keep at most `N` tasks in the history"},
 			&cli.IntFlag{Name: "history-bytes", Value: 64 << 20, Usage: "limit the history to `N` bytes; servers keep it in memory"},
 			&cli.IntFlag{Name: "max-lost", Value: 5, Usage: "end a task in the state \"dead\" after `N` workers have died with it; after the first two, a death counts only if the worker was running no other task; 1 also disables prefetching"},
+			portsFlag(),
 			metricsFlag(),
 			daemon.InsecureFlag(),
 		}, apiFlags(), cmdline.ServiceFlags()),
@@ -139,6 +140,9 @@ func MasterConfig(c *cli.Context) (master.Config, error) {
 		cfg.History = -1 // a negative value disables the history
 	}
 	if cfg.Log, err = cmdline.NewLogger(c, zerolog.InfoLevel); err != nil {
+		return cfg, err
+	}
+	if cfg.Ports, err = readPorts(c); err != nil {
 		return cfg, err
 	}
 	cfg.KeyFile, _ = connect.KeyFile(c)

@@ -74,6 +74,7 @@ Examples:
 			&cli.StringFlag{Name: "health-check", Usage: "run the shell command `CMD` periodically, and start no tasks while it fails"},
 			&cli.DurationFlag{Name: "health-interval", Value: 30 * time.Second, Usage: "wait `D` between two health checks"},
 			&cli.StringFlag{Name: "ticket", Usage: "join an autoscaler's pool with `TICKET`; set by \"mw autoscale\""},
+			portsFlag(),
 			metricsFlag(),
 			&cli.StringFlag{Name: "traces", Usage: "export spans of tasks that have a TRACEPARENT to the OpenTelemetry collector at `URL`, such as http://127.0.0.1:4318"},
 			daemon.InsecureFlag(),
@@ -174,9 +175,26 @@ func WorkerConfig(c *cli.Context) (worker.Config, error) {
 		}
 		cfg.InputCache = max(cfg.InputCache, 1) // In worker.Config, 0 selects the default.
 	}
+	if cfg.Ports, err = readPorts(c); err != nil {
+		return cfg, err
+	}
 	cfg.KeyFile, _ = connect.KeyFile(c)
 	cfg.CertFile = cmdline.Global(c, "tls-cert")
 	cfg.Coordinator, err = connect.Config(c, cfg.Log)
+	return cfg, err
+}
+
+// ParseWorkerFlags returns the configuration that "mw worker" would have with the given flags.
+func ParseWorkerFlags(c *cli.Context, flags []string) (cfg worker.Config, err error) {
+	command := WorkerCommand()
+	command.Action = func(c *cli.Context) (err error) {
+		if err = cmdline.NoArguments(c); err == nil {
+			cfg, err = WorkerConfig(c)
+		}
+		return err
+	}
+	app := cmdline.NewApp(cmdline.Program{Version: func() string { return cmdline.Version(c) }}, command)
+	err = cmdline.Run(c.Context, app, append([]string{"mw", "worker"}, flags...))
 	return cfg, err
 }
 

@@ -1,0 +1,193 @@
+package hostcmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/access"
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/cluster/enroll"
+	"github.com/mwqueue/mw/internal/cluster/host"
+	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/urfave/cli/v2"
+)
+
+const minCertLifetime = 10 * time.Second
+
+func initCommand(parseWorker WorkerParser) *cli.Command {
+	return &cli.Command{
+		Name:      "init",
+		Usage:     "create a cluster, with this host as its first server",
+		UsageText: "mw cluster init [flags] [-- WORKER-FLAGS…]",
+		Description: `Creates a certificate authority, starts a server, a master and a worker, creates
+the blob store, and logs you in as the administrator. It then prints the
+commands that add servers and workers.
+
+Flags after -- are passed to "mw worker". Repeating the command restarts the
+host with the new flags, and keeps the cluster, its store and its authority.
+
+Examples:
+   sudo mw cluster init --systemd
+   sudo mw cluster init --store s3://my-bucket/mw -- --run-as-owner --slots 8`,
+		Flags: append([]cli.Flag{
+			&cli.StringFlag{Name: "store", Usage: "keep blobs at `LOCATION`: a directory or s3://BUCKET/PREFIX", DefaultText: "blobs in the data directory"},
+			&cli.StringFlag{Name: "endpoint", Usage: "use the S3 server at `URL`", DefaultText: "$AWS_ENDPOINT_URL, or Amazon S3"},
+			&cli.StringFlag{Name: "region", Usage: "use the S3 region `NAME`", DefaultText: "$AWS_REGION, or the bucket's region"},
+			&cli.StringFlag{Name: "token-dir", Usage: "write the join tokens to server.token and worker.token in `DIR` instead of printing them"},
+			expiryFlag("token-expires"),
+			&cli.DurationFlag{Name: "cert-lifetime", Value: 90 * 24 * time.Hour, DefaultText: "90d", Usage: "issue certificates that are valid for `D`; hosts renew them after a third of that time"},
+			&cli.BoolFlag{Name: "recover", Usage: `make this host the only server, after "mw server standalone" or "mw server restore"`},
+		}, hostFlags()...),
+		Action: func(c *cli.Context) error { return initCluster(c, parseWorker) },
+	}
+}
+
+func initCluster(c *cli.Context, parseWorker WorkerParser) error {
+	if first := c.Args().First(); c.NArg() > 0 && !strings.HasPrefix(first, "-") {
+		return cmdline.NoArguments(c)
+	}
+	if d := c.Duration("cert-lifetime"); d < minCertLifetime {
+		return cmdline.Usagef(c, "--cert-lifetime is %s, must be at least %s", d, minCertLifetime)
+	}
+	if d := c.Duration("token-expires"); d < 0 {
+		return cmdline.Usagef(c, "--token-expires is %s, must not be negative", d)
+	}
+	m, err := openMachine(c)
+	if err != nil {
+		return err
+	}
+	store, err := storeLocation(c, m.Path("blobs"))
+	if err != nil {
+		return err
+	}
+	if m.Joined() && m.TokenCA != "" && !c.Bool("recover") {
+		return cmdline.Usagef(c, `this host has joined a cluster; start it with "mw cluster join", or delete %s`, m.Dir)
+	}
+	if err := m.reserve(c); err != nil {
+		return err
+	}
+	defer m.release()
+	if err := m.configure(c, enroll.Server, c.Args().Slice(), parseWorker); err != nil {
+		return err
+	}
+	g, err := m.firstGrant(c)
+	if err != nil {
+		return err
+	}
+	if g.Revision == "" {
+		m.TokenCA, m.Initialized = "", false
+	}
+	if err := m.Save(); err != nil {
+		return err
+	}
+	if err := m.Accept(g); err != nil {
+		return err
+	}
+	m.linkAccess()
+	finish := func(ctx context.Context) error { return m.finishInit(ctx, c, store) }
+	if m.Systemd {
+		return m.startUnits(c, finish)
+	}
+	return m.runInForeground(c, finish)
+}
+
+// firstGrant returns the host's grant. It creates a cluster if the host has none.
+func (m *machine) firstGrant(c *cli.Context) (g enroll.Grant, err error) {
+	if c.Bool("recover") && (!m.Has("server") || m.lock == nil) {
+		return g, cmdline.Usagef(c, "--recover needs a stopped host with a server's data in %s", m.Path("server"))
+	}
+	if m.Joined() {
+		if g, err = m.Grant(); c.Bool("recover") {
+			self, _ := g.Member(m.Name)
+			g.Members, g.Revision = []enroll.Member{self}, ""
+		}
+		return g, err
+	}
+	address := c.String("address")
+	if address == "" {
+		if address, err = host.DetectAddress(); err != nil {
+			return g, cmdline.Usagef(c, "%v; choose one with --address", err)
+		}
+	}
+	if err := await(c, func() error { return host.CheckPorts(c.Context, address) }); err != nil {
+		return g, err
+	}
+	g.Cluster, err = enroll.NewCluster(m.Name, address, c.Duration("cert-lifetime"))
+	return g, err
+}
+
+func storeLocation(c *cli.Context, fallback string) (l blobstore.Location, err error) {
+	l = blobstore.Location{URL: cmp.Or(c.String("store"), fallback), Endpoint: c.String("endpoint"), Region: c.String("region")}
+	if strings.Contains(l.URL, "://") {
+		l.URL = strings.TrimSuffix(l.URL, "/")
+		l.Endpoint = cmp.Or(l.Endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
+	} else if l.URL, err = filepath.Abs(l.URL); err != nil {
+		return l, err
+	}
+	if err := l.Check(); err != nil {
+		return l, cmdline.Usagef(c, "--store: %v", err)
+	}
+	return l, nil
+}
+
+// finishInit performs the steps that need a running cluster, until they have succeeded once.
+func (m *machine) finishInit(ctx context.Context, c *cli.Context, store blobstore.Location) error {
+	if m.Initialized {
+		console.Notef(`the cluster exists and keeps its store and certificate lifetime; see "mw store set" and "mw cluster token create"`)
+		return nil
+	}
+	if err := m.EnsureStore(ctx, store); err != nil {
+		return cmdline.WithHint(err, "correct --store or the S3 credentials, and repeat the command")
+	}
+	if err := m.CreateLogin(ctx); err != nil {
+		return err
+	}
+	if err := link(m.Path(host.LoginFile), access.ConfigDir(), "login.json"); err != nil {
+		console.Notef("warning: you were not logged in: %v", err)
+	}
+	console.Notef(`the administrator's login is in %s; "mw ui" opens the web UI`, m.Path(host.LoginFile))
+	cfg, err := m.Coordinator()
+	if err != nil {
+		return err
+	}
+	registry := enroll.Open(cfg, m.log)
+	defer registry.Close()
+	for _, role := range []enroll.Role{enroll.Server, enroll.Worker} {
+		token, err := registry.CreateToken(ctx, role, tokenLifetime(c, "token-expires", role))
+		if err == nil {
+			err = deliverToken(c, token)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	m.Initialized = true
+	return m.Save()
+}
+
+// deliverToken prints the join command for a token, or writes the token to --token-dir.
+func deliverToken(c *cli.Context, token enroll.Token) error {
+	if dir := c.String("token-dir"); dir != "" {
+		if err := os.MkdirAll(dir, 0o700); err != nil {
+			return err
+		}
+		return host.WriteFile(filepath.Join(dir, string(token.Role)+".token"), []byte(token.String()+"\n"), 0o600)
+	}
+	command := "mw cluster join"
+	if c.Bool("systemd") {
+		command += " --systemd"
+	}
+	deadline := ""
+	if d := tokenLifetime(c, "token-expires", token.Role); d > 0 {
+		deadline = " within " + cmdline.DurationArg(d)
+	}
+	console.Notef("to add a %s, run this command on it%s:", token.Role, deadline)
+	_, err := fmt.Fprintln(c.App.Writer, command, token)
+	return err
+}

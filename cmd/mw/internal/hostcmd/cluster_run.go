@@ -1,0 +1,144 @@
+package hostcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
+	"github.com/mwqueue/mw/internal/cluster/enroll"
+	"github.com/mwqueue/mw/internal/cluster/host"
+	"github.com/urfave/cli/v2"
+	"golang.org/x/sync/errgroup"
+)
+
+// unitsTimeout bounds the wait for a host whose systemd units have started.
+const unitsTimeout = 5 * time.Minute
+
+func runCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "run",
+		Usage:     "start a host that has joined, with its stored settings",
+		UsageText: "mw cluster run [flags] [PROCESS]",
+		Description: `Runs the host's processes in the foreground, and restarts a process that exits.
+On SIGTERM or Ctrl-C, the worker finishes its tasks, and then the host stops. A
+second signal stops the tasks.
+
+The systemd units each run one PROCESS: server, master, worker or agent. The
+agent renews the host's certificates and admits new hosts.`,
+		Flags:  append([]cli.Flag{dataFlag()}, cmdline.LogFlags()...),
+		Action: runHost,
+	}
+}
+
+func runHost(c *cli.Context) error {
+	m, err := openMachine(c)
+	if err != nil {
+		return err
+	}
+	process := c.Args().First()
+	switch {
+	case c.NArg() > 1:
+		return cmdline.Usagef(c, "cluster run takes at most one process")
+	case !m.Joined():
+		return cmdline.Usagef(c, `%s belongs to no cluster; run "mw cluster init" or "mw cluster join" first`, m.Dir)
+	case slices.Contains(m.Processes(), process):
+		argv, env, err := m.Command(m.program, process)
+		if err != nil {
+			return err
+		}
+		return syscall.Exec(m.program, argv, env)
+	case process != "" && process != host.Agent:
+		return cmdline.Usagef(c, "this host has no process %q", process)
+	}
+	if err := m.reserve(c); err != nil {
+		return err
+	}
+	defer m.release()
+	g, err := m.Grant()
+	if err == nil {
+		err = m.Accept(g)
+	}
+	if err != nil {
+		return err
+	}
+	if process == "" {
+		return m.runInForeground(c, nil)
+	}
+	if err = m.RunAgent(c.Context, m.log); errors.Is(err, enroll.ErrRemoved) && m.Systemd {
+		console.Notef("%v; removing its units", err)
+		return interrupt.IgnoreCancellation(c.Context, m.units().Uninstall(c.Context))
+	}
+	return err
+}
+
+// runInForeground runs the host until it receives a signal or is removed. It calls finish, which may be
+// nil, once the host is ready.
+func (m *machine) runInForeground(c *cli.Context, finish func(context.Context) error) error {
+	signaled, stop := interrupt.HangupContext(c.Context, 0)
+	defer stop()
+	group, ctx := errgroup.WithContext(signaled)
+	hurry := make(chan struct{})
+	go func() { // may block until the process exits
+		<-interrupt.Second(ctx)
+		close(hurry)
+	}()
+
+	// The agent outlives the processes, because a draining worker still needs valid certificates.
+	agentCtx, stopAgent := context.WithCancel(context.Background())
+	group.Go(func() error { return m.RunAgent(agentCtx, m.log) })
+	group.Go(func() error {
+		defer stopAgent()
+		return host.Supervisor{Host: m.Host, Program: m.program, Hurry: hurry, Log: m.log}.Run(ctx)
+	})
+	group.Go(func() error {
+		if err := m.announce(ctx, c, finish); ctx.Err() == nil {
+			return err
+		}
+		return nil
+	})
+	err := group.Wait()
+	if errors.Is(err, enroll.ErrRemoved) {
+		return &cmdline.Failure{Err: errors.Join(err, m.Forget()), Code: cmdline.ExitDenied, Hint: `"mw cluster join" adds it again`}
+	}
+	return err
+}
+
+// startUnits hands the host over to systemd, and waits until it is ready.
+func (m *machine) startUnits(c *cli.Context, finish func(context.Context) error) error {
+	m.release()
+	if err := m.units().Install(c.Context, os.Environ()); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(c.Context, unitsTimeout)
+	defer cancel()
+	return m.announce(ctx, c, finish)
+}
+
+// announce waits until the host is ready, calls finish unless it is nil, and prints the result.
+func (m *machine) announce(ctx context.Context, c *cli.Context, finish func(context.Context) error) error {
+	if err := m.AwaitReady(ctx, m.log); err != nil {
+		return cmdline.WithHint(fmt.Errorf("%s is not ready: %w", m.Name, err), `its units keep trying; see journalctl -u 'mw-*'`)
+	}
+	if finish != nil {
+		if err := finish(ctx); err != nil {
+			return err
+		}
+	}
+	g, err := m.Grant()
+	if err != nil {
+		return err
+	}
+	console.Notef("the HTTP API and the web UI are at %s", host.APIURL(g))
+	if len(g.Members) == 2 && m.Role == enroll.Server {
+		console.Notef("the cluster stops if either of its two servers fails; add a third server")
+	}
+	_, err = fmt.Fprintln(c.App.Writer, m.Name, "is ready")
+	return err
+}

@@ -1,0 +1,190 @@
+package enroll
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/mwqueue/mw/access"
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/security/audit"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/zkserver/zktest"
+	"github.com/rs/zerolog"
+)
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+// A fixture is a registry with the server h1, and its HTTPS service.
+type fixture struct {
+	*Registry
+	t       *testing.T
+	servers []string
+}
+
+func newFixture(t *testing.T) fixture {
+	zk := zktest.NewServer(t)
+	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if addr != zk.Addr() { // All hosts are down.
+			return nil, syscall.ECONNREFUSED
+		}
+		return zk.Dial(ctx, network, addr)
+	}
+	r := Open(coordinator.Config{Servers: []string{zk.Addr()}, Dial: dial, SessionTimeout: time.Minute}, zerolog.Nop())
+	t.Cleanup(func() { r.Close() })
+	c := must(NewCluster("h1", "h1.test", time.Hour))
+	must(r.Bootstrap(t.Context(), c, "first"))
+	file := filepath.Join(t.TempDir(), "access")
+	must(0, os.WriteFile(file, must(c.Issue(task.RoleServer, "h1", nil)), 0o600))
+	l := must(net.Listen("tcp", "127.0.0.1:0"))
+	var wg sync.WaitGroup
+	wg.Go(func() { must(0, r.Serve(t.Context(), l, file)) })
+	t.Cleanup(wg.Wait)
+	return fixture{r, t, []string{l.Addr().String()}}
+}
+
+func (f fixture) token(role Role) Token { return must(f.CreateToken(f.t.Context(), role, 0)) }
+
+func (f fixture) send(t Token, q JoinRequest) (Grant, error) {
+	return Join(f.t.Context(), t, f.servers, q)
+}
+
+func request(name string, role Role) JoinRequest {
+	return JoinRequest{Name: name, Role: role, Address: name + ".test", Secret: rand.Text()}
+}
+
+func TestRefusals(t *testing.T) {
+	f := newFixture(t)
+	worker, server, revoked := f.token(Worker), f.token(Server), f.token(Worker)
+	must(0, f.RevokeToken(t.Context(), revoked.ID))
+	edited, otherCA, mistyped := worker, worker, worker
+	edited.Role, otherCA.CAHash, mistyped.Secret = Server, hashOf("other"), "typo"
+	sameAddress, loopback := request("h2", Server), request("h2", Server)
+	sameAddress.Address, loopback.Address = "h1.test", ""
+	for _, c := range []struct {
+		token Token
+		q     JoinRequest
+		want  string
+	}{
+		{must(f.CreateToken(t.Context(), Worker, -time.Second)), request("w1", Worker), "expired at"},
+		{revoked, request("w1", Worker), "revoked"},
+		{mistyped, request("w1", Worker), "wrong secret"},
+		{otherCA, request("w1", Worker), "CA does not match"},
+		{edited, request("h2", Server), "is for a worker, not a server"},
+		{server, request("w1", Worker), "is for a server, not a worker"},
+		{worker, request("h1", Worker), "name of a server"},
+		{worker, request("a/b", Worker), "invalid name"},
+		{worker, request("w1", "master"), "invalid name, role"},
+		{server, sameAddress, "address of the server h1"},
+		{server, loopback, "cannot reach each other"},
+	} {
+		_, err := f.send(c.token, c.q)
+		if _, ok := errors.AsType[Refusal](err); !ok || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("got %v, want a refusal with %q", err, c.want)
+		}
+	}
+	if hosts := must(f.Hosts(t.Context())); len(hosts) != 1 {
+		t.Errorf("refused hosts were stored: %v", hosts)
+	}
+}
+
+func TestWorkerLifecycle(t *testing.T) {
+	f, ctx, q := newFixture(t), t.Context(), request("w1", Worker)
+	token := f.token(Worker)
+	must(f.send(token, q)) // The host loses this reply.
+	must(0, f.RevokeToken(ctx, token.ID))
+	g := must(f.send(token, q))
+	file := must(access.Parse("grant", []byte(g.Access)))
+	if file.Role != task.RoleWorker || g.Authority != "" {
+		t.Fatalf("a worker received the role %s and %d bytes of the authority", file.Role, len(g.Authority))
+	}
+	renewal := Renewal{Name: q.Name, Secret: q.Secret, Revision: g.Revision}
+	if next := must(Renew(ctx, file, f.servers, renewal)); next.Access != "" {
+		t.Error("an unchanged cluster issued a new file")
+	}
+	must(0, f.Rotate(ctx, false))
+	if next := must(Renew(ctx, file, f.servers, renewal)); next.Access == "" || next.Authority != "" {
+		t.Error("a rotation must issue a new file, and nothing else")
+	}
+	if err := f.Rotate(ctx, true); err == nil || !strings.Contains(err.Error(), "h1, w1") {
+		t.Errorf("finishing before the hosts use their new files: %v", err)
+	}
+	if _, err := Renew(ctx, file, f.servers, Renewal{Name: "h1", Secret: q.Secret}); !errors.Is(err, ErrRemoved) {
+		t.Errorf("renewal under another name: %v", err)
+	}
+	must(0, f.Remove(ctx, "w1"))
+	if _, err := Renew(ctx, file, f.servers, renewal); !errors.Is(err, ErrRemoved) {
+		t.Errorf("renewal after the removal: %v", err)
+	}
+	var actions []string
+	for _, e := range must(audit.Log{Sessions: f.sessions}.Read(ctx, audit.Query{})) {
+		actions = append(actions, strings.TrimPrefix(e.Action, "cluster "))
+	}
+	if got := strings.Join(actions, ","); got != "init,token create,join,token revoke,rotate,remove" {
+		t.Errorf("the audit log has %s", got)
+	}
+}
+
+func TestServersGetDistinctAndStableIDs(t *testing.T) {
+	f := newFixture(t)
+	token := f.token(Server)
+	var wg sync.WaitGroup
+	for i := range 4 {
+		wg.Go(func() { must(f.send(token, request(fmt.Sprint("s", i), Server))) })
+	}
+	wg.Wait()
+	g := must(f.send(token, request("h1", Server))) // reinstalled
+	for i, m := range g.Members {
+		if m.ID != i+1 || len(g.Members) != 5 {
+			t.Fatalf("the members are %v", g.Members)
+		}
+	}
+	moved := request("h1", Server)
+	moved.Address = "moved.test"
+	if m, _ := must(f.send(token, moved)).Member("h1"); !reflect.DeepEqual(m, Member{6, "h1", "moved.test", []int{1}}) {
+		t.Errorf("the moved server is %v", m)
+	}
+}
+
+func TestPinAcceptsOnlyServers(t *testing.T) {
+	c := must(NewCluster("h1", "h1.test", time.Hour))
+	for _, role := range task.Roles() {
+		text := must(c.Issue(role, "h1", nil))
+		own, _ := must(access.Parse("file", text)).APICertificate()
+		root := must(x509.ParseCertificate(must(tls.X509KeyPair(text, text)).Certificate[1]))
+		if err := verifyPinned([]*x509.Certificate{own.Leaf, root}, must(c.caHash())); (err == nil) != (role == task.RoleServer) {
+			t.Errorf("the certificate of a %s: %v", role, err)
+		}
+	}
+}
+
+func FuzzParseToken(f *testing.F) {
+	valid := Token{Worker, "id", "secret", hashOf("ca"), []string{"my_host", "fd00::1"}}.String()
+	if _, err := ParseToken("\ufeff" + valid + "\r\n"); err != nil {
+		f.Fatal(err)
+	}
+	f.Add(valid)
+	f.Add(valid[:40])
+	f.Fuzz(func(t *testing.T, text string) {
+		if token, err := ParseToken(text); err == nil && !strings.Contains(text, token.String()) {
+			t.Errorf("%q was parsed as %q", text, token)
+		}
+	})
+}

@@ -1,0 +1,58 @@
+package enroll
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// Both routes take a POST with a JSON request, and return a [Grant]. An error is plain text, with the
+// status 403 for a [Refusal], 410 for [ErrRemoved], and 503 if another server may succeed.
+const (
+	joinRoute  = "/v1/join"
+	renewRoute = "/v1/renew"
+)
+
+const minSecretLength = 26
+
+// A JoinRequest asks to add a host, or to replace the host of the same name.
+type JoinRequest struct {
+	Name    string `json:"name"`
+	Role    Role   `json:"role"`
+	Address string `json:"address"`
+	Secret  string `json:"secret"` // chosen by the host
+
+	TokenID     string `json:"token_id"`
+	TokenSecret string `json:"token_secret"`
+}
+
+func (q JoinRequest) check() error {
+	names := []string{q.Name, q.Address, q.TokenID}
+	if q.Role.Check() != nil || len(q.Secret) < minSecretLength || slices.ContainsFunc(names, isInvalidName) {
+		return refusef("the join request has an invalid name, role, address or secret")
+	}
+	return nil
+}
+
+// A Renewal asks for a new grant, unless Revision is current.
+type Renewal struct {
+	Name     string `json:"name"`
+	Secret   string `json:"secret"`
+	Revision string `json:"revision"`
+	CAHash   string `json:"ca"`
+}
+
+var (
+	// ErrRemoved means that the cluster does not accept the host's secret.
+	ErrRemoved = errors.New("this host was removed from the cluster, or replaced by a host of the same name")
+
+	// ErrUnreachable means that no server has answered. The request can be repeated.
+	ErrUnreachable = errors.New("no server of the cluster is available")
+)
+
+// A Refusal is an error that repeating the request does not fix.
+type Refusal string
+
+func (r Refusal) Error() string { return string(r) }
+
+func refusef(format string, args ...any) error { return Refusal(fmt.Sprintf(format, args...)) }

@@ -1,0 +1,164 @@
+package enroll
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/security/audit"
+	"github.com/rs/zerolog"
+)
+
+const (
+	clusterPath = "/mw-cluster"
+	hostsPath   = clusterPath + "/hosts"
+	tokensPath  = clusterPath + "/tokens"
+)
+
+// ErrNotManaged means that the cluster has no registry.
+var ErrNotManaged = errors.New(`this cluster was not created with "mw cluster init"; manage its hosts with "mw access"`)
+
+// A Registry holds a cluster's authority, hosts and join tokens, and records changes in the audit log.
+// It requires the server role, and is safe for concurrent use.
+type Registry struct {
+	cfg      coordinator.Config
+	sessions *coordinator.Client
+	log      zerolog.Logger
+}
+
+// Open returns a registry that connects on first use. The caller must close it.
+func Open(cfg coordinator.Config, log zerolog.Logger) *Registry {
+	return &Registry{cfg, coordinator.NewClient(cfg), log}
+}
+
+// Connect waits until a server is reachable.
+func (r *Registry) Connect(ctx context.Context) error {
+	_, err := r.sessions.Session(ctx)
+	return err
+}
+
+// Close ends the registry's session.
+func (r *Registry) Close() error { return r.sessions.Close() }
+
+// A snapshot is the cluster's record as of one read, with the session for further reads.
+type snapshot struct {
+	Cluster
+	s       *coordinator.Session
+	version int32
+}
+
+// save returns the write that stores the record unless it has changed since the snapshot.
+func (v snapshot) save() coordinator.Op {
+	return coordinator.SetOp(clusterPath, encode(v.Cluster), v.version)
+}
+
+// load takes a snapshot that includes all acknowledged writes, such as a revocation on another server.
+func (r *Registry) load(ctx context.Context) (v snapshot, err error) {
+	if v.s, err = r.sessions.Session(ctx); err != nil {
+		return v, err
+	}
+	if err := v.s.Sync(ctx, "/"); err != nil {
+		return v, err
+	}
+	if v.Cluster, v.version, err = read[Cluster](ctx, v.s, clusterPath); errors.Is(err, coordinator.ErrNoNode) {
+		err = ErrNotManaged
+	}
+	return v, err
+}
+
+// update calls change with new snapshots until change does not conflict with another writer.
+func (r *Registry) update(ctx context.Context, change func(snapshot) error) error {
+	for {
+		v, err := r.load(ctx)
+		if err == nil {
+			err = change(v)
+		}
+		if !errors.Is(err, coordinator.ErrBadVersion) && !errors.Is(err, coordinator.ErrNodeExists) {
+			return err
+		}
+	}
+}
+
+// commit makes the writes in one transaction, and records them in the audit log.
+func (r *Registry) commit(ctx context.Context, s *coordinator.Session, e audit.Entry, ops ...coordinator.Op) error {
+	_, err := s.Multi(ctx, ops...)
+	audit.Log{Sessions: r.sessions, Log: r.log}.RecordOutcome(ctx, err, e)
+	return err
+}
+
+// Rotate replaces the CA. The old CA stays valid until a call with finish set, which fails unless every
+// host has renewed its certificate.
+func (r *Registry) Rotate(ctx context.Context, finish bool) error {
+	return r.update(ctx, func(v snapshot) error {
+		a, err := v.OpenAuthority()
+		if err != nil {
+			return err
+		}
+		entry := audit.Entry{Action: "cluster rotate"}
+		if !finish {
+			err = a.Rotate()
+		} else if err = a.Finish(); err == nil {
+			entry.Detail, err = "finish", v.requireRenewed(ctx)
+		}
+		if err != nil {
+			return err
+		}
+		text, err := a.Encode()
+		if err != nil {
+			return err
+		}
+		v.Authority = string(text)
+		return r.commit(ctx, v.s, entry, v.save())
+	})
+}
+
+func (v snapshot) requireRenewed(ctx context.Context) error {
+	current, err := v.caHash()
+	if err != nil {
+		return err
+	}
+	hosts, err := readAll[hostRecord](ctx, v.s, hostsPath)
+	var late []string
+	for _, h := range hosts {
+		if h.CAHash != current {
+			late = append(late, h.Name)
+		}
+	}
+	if len(late) > 0 {
+		return fmt.Errorf("these hosts still use the old authority: %s; wait for them, or remove them", strings.Join(late, ", "))
+	}
+	return err
+}
+
+func read[T any](ctx context.Context, s *coordinator.Session, path string) (record T, version int32, err error) {
+	data, stat, err := s.Get(ctx, path)
+	if err != nil {
+		return record, 0, err
+	}
+	if err := json.Unmarshal(data, &record); err != nil {
+		return record, 0, fmt.Errorf("read %s: %w", path, err)
+	}
+	return record, stat.Version, nil
+}
+
+// readAll returns the records below dir, ordered by name.
+func readAll[T any](ctx context.Context, s *coordinator.Session, dir string) (records []T, err error) {
+	names, _, err := s.Children(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		switch record, _, err := read[T](ctx, s, dir+"/"+name); {
+		case err == nil:
+			records = append(records, record)
+		case !errors.Is(err, coordinator.ErrNoNode):
+			return nil, err
+		}
+	}
+	return records, nil
+}

@@ -1,0 +1,215 @@
+package enroll
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/security/audit"
+	"github.com/mwqueue/mw/task"
+)
+
+// A Host is a machine that has joined the cluster.
+type Host struct {
+	Name    string    `json:"name"`
+	Role    Role      `json:"role"`
+	Address string    `json:"address"`
+	Joined  time.Time `json:"joined"`
+}
+
+// A HostStatus is a host, and whether it is running.
+type HostStatus struct {
+	Host
+	Up bool `json:"up"`
+}
+
+type hostRecord struct {
+	Host
+	SHA256 string `json:"sha256"`       // of the host's secret
+	CAHash string `json:"ca,omitempty"` // of the CA that issued the certificate that the host uses
+}
+
+func hostPath(name string) string { return hostsPath + "/" + name }
+
+// probeTimeout bounds the check whether a server is running.
+const probeTimeout = 2 * time.Second
+
+// Bootstrap stores a cluster with one server, whose host has the given secret. If the servers' data
+// was restored, Bootstrap replaces the earlier authority and servers.
+func (r *Registry) Bootstrap(ctx context.Context, c Cluster, secret string) (Grant, error) {
+	v, err := r.load(ctx)
+	var ops []coordinator.Op
+	switch {
+	case errors.Is(err, ErrNotManaged):
+		if err := v.s.EnsureTree(ctx); err != nil { // sets up the ACLs
+			return Grant{}, err
+		}
+		for _, path := range []string{clusterPath, hostsPath, tokensPath} {
+			ops = append(ops, coordinator.CreateOp(path, nil, coordinator.Persistent))
+		}
+	case err != nil:
+		return Grant{}, err
+	}
+	self := c.Members[0]
+	h := Host{self.Name, Server, self.Address, time.Now().UTC()}
+	if voters, err := v.s.Voters(ctx); err != nil {
+		return Grant{}, err
+	} else if voters > 1 {
+		return v.grant(h) // The other servers still have their votes, so they must stay listed.
+	}
+	for _, m := range v.Members {
+		ops = append(ops, coordinator.DeleteOp(hostPath(m.Name), coordinator.AnyVersion))
+	}
+	v.Cluster = c
+	record := encode(hostRecord{Host: h, SHA256: hashOf(secret)})
+	ops = append(ops, v.save(), coordinator.CreateOp(hostPath(h.Name), record, coordinator.Persistent))
+	if err := r.commit(ctx, v.s, audit.Entry{Action: "cluster init", Target: h.Name}, ops...); err != nil {
+		return Grant{}, err
+	}
+	return c.grant(h)
+}
+
+func (r *Registry) join(ctx context.Context, q JoinRequest) (g Grant, err error) {
+	if err := q.check(); err != nil {
+		return g, err
+	}
+	h := Host{q.Name, q.Role, q.Address, time.Now().UTC()}
+	record := encode(hostRecord{Host: h, SHA256: hashOf(q.Secret)})
+	err = r.update(ctx, func(v snapshot) error {
+		old, version, err := read[hostRecord](ctx, v.s, hostPath(h.Name))
+		exists := err == nil
+		if !exists && !errors.Is(err, coordinator.ErrNoNode) {
+			return err
+		}
+		if isRepeat := matches(q.Secret, old.SHA256) && old.Role == h.Role && old.Address == h.Address; isRepeat {
+			g, err = v.grant(old.Host)
+			return err
+		}
+		if err := v.checkToken(ctx, q); err != nil {
+			return err
+		}
+		entry := audit.Entry{Action: "cluster join", Target: h.Name}
+		entry.Detail = fmt.Sprintf("role %s, address %s, token %s", h.Role, h.Address, q.TokenID)
+		ops := []coordinator.Op{coordinator.CreateOp(hostPath(h.Name), record, coordinator.Persistent)}
+		if exists {
+			if err := r.checkReplacement(ctx, v.s, old.Host, h); err != nil {
+				return err
+			}
+			ops[0] = coordinator.SetOp(hostPath(h.Name), record, version)
+			entry.Detail += ", replaces the earlier host"
+		}
+		if h.Role == Server {
+			if err := v.addMember(h.Name, h.Address); err != nil {
+				return err
+			}
+			ops = append(ops, v.save())
+		}
+		if g, err = v.grant(h); err != nil {
+			return err
+		}
+		return r.commit(ctx, v.s, entry, append(ops, coordinator.CheckOp(tokensPath+"/"+q.TokenID, 0))...)
+	})
+	return g, err
+}
+
+// checkReplacement returns a [Refusal] unless a new host may take the name of an old host.
+func (r *Registry) checkReplacement(ctx context.Context, s *coordinator.Session, old, h Host) error {
+	remedy := fmt.Sprintf(`choose another --name, or run "mw cluster remove %s" on a server`, h.Name)
+	if old.Role != h.Role {
+		return refusef("%s is the name of a %s; %s", h.Name, old.Role, remedy)
+	}
+	if h.Role == Worker && old.Address == h.Address {
+		return nil // The old worker's registration may outlast a reinstallation.
+	}
+	workers, _, err := s.Children(ctx, task.WorkersPath)
+	if err == nil && r.isUp(ctx, old, workers) {
+		return refusef("a host named %s is running at %s; %s", h.Name, old.Address, remedy)
+	}
+	return err
+}
+
+// isUp reports whether a server accepts connections, or whether a worker is among the given instances.
+func (r *Registry) isUp(ctx context.Context, h Host, workers []string) bool {
+	if h.Role == Worker {
+		return slices.ContainsFunc(workers, func(instance string) bool { return task.InstanceName(instance) == h.Name })
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	conn, err := r.cfg.Dial(ctx, "tcp", net.JoinHostPort(h.Address, ClientPort))
+	if err == nil {
+		conn.Close()
+	}
+	return err == nil
+}
+
+func (r *Registry) renew(ctx context.Context, q Renewal) (Grant, error) {
+	if isInvalidName(q.Name) || len(q.CAHash) != len(hashOf("")) {
+		return Grant{}, refusef("the renewal has an invalid name or CA hash")
+	}
+	v, err := r.load(ctx)
+	if err != nil {
+		return Grant{}, err
+	}
+	h, version, err := read[hostRecord](ctx, v.s, hostPath(q.Name))
+	if errors.Is(err, coordinator.ErrNoNode) || err == nil && !matches(q.Secret, h.SHA256) {
+		return Grant{}, ErrRemoved
+	}
+	if err == nil && h.CAHash != q.CAHash {
+		h.CAHash = q.CAHash
+		_, err = v.s.Set(ctx, hostPath(h.Name), encode(h), version)
+	}
+	if err != nil || q.Revision == v.revision() {
+		return Grant{}, err
+	}
+	return v.grant(h.Host)
+}
+
+// Hosts lists the hosts by name.
+func (r *Registry) Hosts(ctx context.Context) ([]HostStatus, error) {
+	v, err := r.load(ctx)
+	if err != nil {
+		return nil, err
+	}
+	workers, _, err := v.s.Children(ctx, task.WorkersPath)
+	if err != nil {
+		return nil, err
+	}
+	hosts, err := readAll[HostStatus](ctx, v.s, hostsPath)
+	var wg sync.WaitGroup
+	for i, h := range hosts {
+		wg.Go(func() { hosts[i].Up = r.isUp(ctx, h.Host, workers) })
+	}
+	wg.Wait()
+	return hosts, err
+}
+
+// Remove deletes a host. A server first loses its vote, so an interrupted call can be repeated.
+func (r *Registry) Remove(ctx context.Context, name string) error {
+	unknown := fmt.Errorf(`there is no host %.80q; "mw cluster ls" lists the hosts`, name)
+	if isInvalidName(name) {
+		return unknown
+	}
+	err := r.update(ctx, func(v snapshot) error {
+		ops := []coordinator.Op{coordinator.DeleteOp(hostPath(name), coordinator.AnyVersion)}
+		if m, ok := v.Member(name); ok {
+			if len(v.Members) == 1 {
+				return fmt.Errorf("%s is the only server; add another server first", name)
+			}
+			if err := r.reconfigure(ctx, nil, append(m.Replaces, m.ID)); err != nil {
+				return fmt.Errorf("remove %s: %w", name, err)
+			}
+			v.removeMember(name)
+			ops = append(ops, v.save())
+		}
+		return r.commit(ctx, v.s, audit.Entry{Action: "cluster remove", Target: name}, ops...)
+	})
+	if errors.Is(err, coordinator.ErrNoNode) {
+		return unknown
+	}
+	return err
+}

@@ -1,0 +1,116 @@
+package enroll
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/subtle"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/security/audit"
+)
+
+// keepExpired is how long an expired token is kept, so that a refusal can name the expiry.
+const keepExpired = 7 * 24 * time.Hour
+
+// A TokenInfo describes a join token without its secret.
+type TokenInfo struct {
+	ID      string    `json:"id"`
+	Role    Role      `json:"role"`
+	Created time.Time `json:"created"`
+	Expires time.Time `json:"expires,omitzero"` // zero if the token never expires
+}
+
+// Expired reports whether the token has expired at the given time.
+func (t TokenInfo) Expired(now time.Time) bool { return !t.Expires.IsZero() && !now.Before(t.Expires) }
+
+type tokenRecord struct {
+	TokenInfo
+	SHA256 string `json:"sha256"`
+}
+
+// CreateToken stores and returns a new join token. With a lifetime of 0, the token never expires.
+func (r *Registry) CreateToken(ctx context.Context, role Role, lifetime time.Duration) (Token, error) {
+	v, err := r.load(ctx)
+	if err != nil {
+		return Token{}, err
+	}
+	t := Token{Role: role, ID: strings.ToLower(rand.Text()[:8]), Secret: strings.ToLower(rand.Text())}
+	if t.CAHash, err = v.caHash(); err != nil {
+		return Token{}, err
+	}
+	for _, m := range v.Members {
+		t.Servers = append(t.Servers, m.Address)
+	}
+	info := TokenInfo{ID: t.ID, Role: role, Created: time.Now().UTC()}
+	entry := audit.Entry{Action: "cluster token create", Target: t.ID, Detail: "role " + string(role)}
+	if lifetime != 0 {
+		info.Expires = info.Created.Add(lifetime)
+		entry.Detail += ", expires " + info.Expires.Format(time.RFC3339)
+	}
+	v.pruneTokens(ctx)
+	record := encode(tokenRecord{info, hashOf(t.Secret)})
+	return t, r.commit(ctx, v.s, entry, coordinator.CreateOp(tokensPath+"/"+t.ID, record, coordinator.Persistent))
+}
+
+// pruneTokens deletes tokens that expired long ago. If it fails, the next call catches up.
+func (v snapshot) pruneTokens(ctx context.Context) {
+	tokens, _ := readAll[TokenInfo](ctx, v.s, tokensPath)
+	for _, t := range tokens {
+		if t.Expired(time.Now().Add(-keepExpired)) {
+			_ = v.s.Delete(ctx, tokensPath+"/"+t.ID, coordinator.AnyVersion)
+		}
+	}
+}
+
+// Tokens lists the join tokens.
+func (r *Registry) Tokens(ctx context.Context) ([]TokenInfo, error) {
+	v, err := r.load(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return readAll[TokenInfo](ctx, v.s, tokensPath)
+}
+
+// RevokeToken deletes a join token. Hosts that have joined with it are not affected.
+func (r *Registry) RevokeToken(ctx context.Context, id string) error {
+	v, err := r.load(ctx)
+	if err != nil {
+		return err
+	}
+	unknown := fmt.Errorf(`there is no join token %.20q; "mw cluster token ls" lists the tokens`, id)
+	if isInvalidName(id) {
+		return unknown
+	}
+	entry := audit.Entry{Action: "cluster token revoke", Target: id}
+	err = r.commit(ctx, v.s, entry, coordinator.DeleteOp(tokensPath+"/"+id, coordinator.AnyVersion))
+	if errors.Is(err, coordinator.ErrNoNode) {
+		return unknown
+	}
+	return err
+}
+
+// checkToken returns a [Refusal] unless the request's token admits the requested role.
+func (v snapshot) checkToken(ctx context.Context, q JoinRequest) error {
+	remedy := fmt.Sprintf(`run "mw cluster token create --role %s" on a server`, q.Role)
+	switch t, _, err := read[tokenRecord](ctx, v.s, tokensPath+"/"+q.TokenID); {
+	case errors.Is(err, coordinator.ErrNoNode):
+		return refusef("the join token %s was revoked or does not exist; %s", q.TokenID, remedy)
+	case err != nil:
+		return err
+	case !matches(q.TokenSecret, t.SHA256):
+		return refusef("the join token %s has the wrong secret; copy it again", t.ID)
+	case t.Expired(time.Now()):
+		return refusef("the join token %s expired at %s; %s", t.ID, t.Expires.Format(time.RFC3339), remedy)
+	case t.Role != q.Role:
+		return refusef("the join token %s is for a %s, not a %s; %s", t.ID, t.Role, q.Role, remedy)
+	}
+	return nil
+}
+
+func matches(secret, hash string) bool {
+	return subtle.ConstantTimeCompare([]byte(hashOf(secret)), []byte(hash)) == 1
+}

@@ -1,0 +1,68 @@
+package enroll
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/mwqueue/mw/zkserver/certs"
+)
+
+const (
+	maxRequestBytes = 8 << 10
+	requestTimeout  = 8 * time.Second
+)
+
+// Serve answers joins and renewals on l until ctx is done, and closes l. It presents all certificates
+// of the server's access file, because a new host has only the hash of the CA's certificate.
+func (r *Registry) Serve(ctx context.Context, l net.Listener, accessFile string) error {
+	defer l.Close()
+	files, err := certs.Open(certs.Files{Cert: accessFile, Key: accessFile}, &tls.Config{MinVersion: tls.VersionTLS13}, r.log)
+	if err != nil {
+		return err
+	}
+	mux := http.NewServeMux()
+	mux.Handle("POST "+joinRoute, handler(r, r.join))
+	mux.Handle("POST "+renewRoute, handler(r, r.renew))
+	server := &http.Server{
+		Handler: mux, ReadTimeout: requestTimeout, WriteTimeout: 2 * requestTimeout, MaxHeaderBytes: maxRequestBytes,
+		ErrorLog: log.New(io.Discard, "", 0), // would log every port scan
+	}
+	defer context.AfterFunc(ctx, func() { server.Close() })()
+	if err := server.Serve(tls.NewListener(l, files.Server())); ctx.Err() == nil {
+		return err
+	}
+	return nil
+}
+
+func handler[Q any](r *Registry, answer func(context.Context, Q) (Grant, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, request *http.Request) {
+		var q Q
+		if err := json.NewDecoder(http.MaxBytesReader(w, request.Body, maxRequestBytes)).Decode(&q); err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		ctx, cancel := context.WithTimeout(request.Context(), requestTimeout)
+		defer cancel()
+		g, err := answer(ctx, q)
+		switch _, isRefusal := errors.AsType[Refusal](err); {
+		case err == nil:
+			w.Header().Set("Content-Type", "application/json")
+			_, _ = w.Write(encode(g)) // The host repeats a request whose reply is lost.
+		case isRefusal:
+			// Anyone can cause a refusal, so it must not displace entries of the bounded audit log.
+			r.log.Warn().Str("peer", request.RemoteAddr).Err(err).Msg("host refused")
+			http.Error(w, err.Error(), http.StatusForbidden)
+		case errors.Is(err, ErrRemoved):
+			http.Error(w, err.Error(), http.StatusGone)
+		default:
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		}
+	}
+}

@@ -1,0 +1,104 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"net"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/cluster/enroll"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/rs/zerolog"
+	"golang.org/x/sync/errgroup"
+)
+
+// A host polls for changes at these intervals. Workers use the long interval, because there can be
+// thousands of them, but not while the cluster is waiting for its third server.
+const (
+	shortPoll = time.Second
+	longPoll  = 15 * time.Second
+)
+
+// warnInterval is the time between warnings about a failure that persists.
+const warnInterval = 30 * time.Second
+
+// RunAgent keeps the host's credentials current. On a server, it also adds the server to the ensemble,
+// and admits other hosts. It returns nil when ctx is done, and [enroll.ErrRemoved] after the host's removal.
+func (h *Host) RunAgent(ctx context.Context, log zerolog.Logger) error {
+	g, err := h.Grant()
+	if err != nil {
+		return err
+	}
+	self, isServer := g.Member(h.Name)
+	if !isServer {
+		return h.keepFresh(ctx, log)
+	}
+	cfg, err := h.Coordinator()
+	if err != nil {
+		return err
+	}
+	registry := enroll.Open(cfg, log)
+	defer registry.Close()
+	if g.Revision == "" {
+		_ = retry(ctx, log, "cannot create the cluster yet", func() error { // fails only when ctx is done
+			stored, err := registry.Bootstrap(ctx, g.Cluster, h.Secret)
+			if err != nil {
+				return err
+			}
+			return h.Accept(stored)
+		})
+	}
+	l, err := net.Listen("tcp", listenAddress(self.Address, enroll.JoinPort))
+	if err != nil {
+		return err
+	}
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error { return registry.Serve(ctx, l, h.Path(AccessFile)) })
+	group.Go(func() error { return h.keepFresh(ctx, log) })
+	_ = retry(ctx, log, "cannot add this server to the ensemble yet", func() error {
+		if err := probe(ctx, self.Address, enroll.ClientPort); err != nil {
+			return err
+		}
+		return registry.EnsureMember(ctx, h.Name)
+	})
+	return group.Wait()
+}
+
+func (h *Host) keepFresh(ctx context.Context, log zerolog.Logger) error {
+	warnings := log.Sample(&zerolog.BurstSampler{Burst: 1, Period: warnInterval})
+	for {
+		renewed, err := h.Refresh(ctx)
+		switch {
+		case errors.Is(err, enroll.ErrRemoved):
+			return err
+		case err != nil && ctx.Err() == nil:
+			warnings.Warn().Err(err).Msg("cannot check for new credentials, still trying")
+		case renewed:
+			log.Info().Msg("credentials renewed")
+		}
+		interval := shortPoll
+		if g, _ := h.Grant(); h.Role == enroll.Worker && len(g.Members) >= 3 && !renewed {
+			interval = min(longPoll, g.Lifetime/6)
+		}
+		if ctxtime.Sleep(ctx, interval) != nil {
+			return nil
+		}
+	}
+}
+
+// retry calls try until it succeeds or ctx is done, and returns the last error. It logs failures that persist.
+func retry(ctx context.Context, log zerolog.Logger, message string, try func() error) error {
+	pause := coordinator.Backoff{First: 50 * time.Millisecond, Most: 500 * time.Millisecond}
+	nextWarning := time.Now().Add(warnInterval / 3)
+	for {
+		err := try()
+		if err == nil || pause.Wait(ctx) != nil {
+			return err
+		}
+		if time.Now().After(nextWarning) {
+			log.Warn().Err(err).Msg(message)
+			nextWarning = time.Now().Add(warnInterval)
+		}
+	}
+}

@@ -1,0 +1,59 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/submit"
+)
+
+// EnsureStore creates a blob store at the location, unless the cluster has a store.
+func (h *Host) EnsureStore(ctx context.Context, location blobstore.Location) error {
+	cfg, err := h.Coordinator()
+	if err != nil {
+		return err
+	}
+	client, err := submit.Open(submit.Config{Coordinator: cfg})
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	queue := ops.Direct{Client: client, Coordinator: cfg}
+	info, err := queue.BlobStore(ctx)
+	if err == nil && info.URL == "" {
+		_, err = queue.ConfigureStore(ctx, blobstore.Change{Location: &location})
+	}
+	if err != nil {
+		return fmt.Errorf("create the blob store: %w", err)
+	}
+	return nil
+}
+
+// CreateLogin creates the token "admin" and stores it in [LoginFile]. It replaces a token of that name,
+// whose secret an interrupted call has lost.
+func (h *Host) CreateLogin(ctx context.Context) error {
+	cfg, err := h.Coordinator()
+	if err != nil {
+		return err
+	}
+	sessions := coordinator.NewClient(cfg)
+	defer sessions.Close()
+	tokens, admin := auth.Store{Sessions: sessions}, auth.Token{Name: "admin", Role: auth.Admin}
+	if err := tokens.RevokeToken(ctx, admin.Name); err != nil && !errors.Is(err, auth.ErrNoToken) {
+		return err
+	}
+	secret, err := tokens.CreateToken(ctx, admin)
+	if err != nil {
+		return err
+	}
+	g, err := h.Grant()
+	if err != nil {
+		return err
+	}
+	return h.saveLogin(g, secret)
+}

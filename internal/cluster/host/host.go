@@ -1,0 +1,173 @@
+// Package host runs one machine of a cluster that "mw cluster" manages. It keeps the machine's settings
+// and credentials in a directory, and starts the ordinary server, master and worker with them.
+//
+//	host.json          the settings and the host's secret; written by "mw cluster init" and "join"
+//	grant.json         the cluster's latest grant; a host has joined once this file exists
+//	access             the access file with the host's role
+//	master.access      on a server: the master's access file
+//	worker.access      on a server: the worker's access file
+//	authority          on a server: a copy of the authority, for "mw access issue"
+//	ca.pem             the CA's certificate, which is public
+//	admin-login.json   on the first host: the administrator's login
+//	environment        variables for the systemd units
+//	server, master, worker, blobs   data directories
+//
+// All files are replaced atomically. The credentials are derived from the grant at every start, so a
+// crash at any point is repaired by the next start.
+package host
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/mwqueue/mw/internal/cluster/enroll"
+)
+
+// These are the files in a host's directory.
+const (
+	AccessFile = "access"
+	CAFile     = "ca.pem"
+	LoginFile  = "admin-login.json"
+
+	settingsFile     = "host.json"
+	grantFile        = "grant.json"
+	masterAccessFile = "master.access"
+	workerAccessFile = "worker.access"
+	authorityFile    = "authority"
+	environmentFile  = "environment"
+)
+
+// A Host holds a machine's settings.
+type Host struct {
+	Dir string `json:"-"`
+
+	Name    string      `json:"name"`
+	Role    enroll.Role `json:"role"`
+	Secret  string      `json:"secret"`
+	TokenCA string      `json:"token_ca,omitempty"` // the CA hash in the join token; empty on the first host
+
+	Initialized bool `json:"initialized,omitempty"` // "mw cluster init" has completed on this host
+
+	Aliases     []string `json:"aliases,omitempty"` // further names for the API's certificate
+	NoWorker    bool     `json:"no_worker,omitempty"`
+	WorkerFlags []string `json:"worker_flags,omitempty"`
+	Systemd     bool     `json:"systemd,omitempty"`
+}
+
+// Open reads the settings in dir. If there are none, it returns a host with a new secret.
+func Open(dir string) (*Host, error) {
+	h := &Host{Dir: dir, Secret: rand.Text()}
+	if err := h.readJSON(settingsFile, h); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	return h, nil
+}
+
+// Path returns the path of a file in the host's directory.
+func (h *Host) Path(name string) string { return filepath.Join(h.Dir, name) }
+
+// Has reports whether a file exists in the host's directory.
+func (h *Host) Has(name string) bool {
+	_, err := os.Stat(h.Path(name))
+	return err == nil
+}
+
+// Joined reports whether the host belongs to a cluster.
+func (h *Host) Joined() bool { return h.Has(grantFile) }
+
+// Save stores the settings.
+func (h *Host) Save() error { return h.writeJSON(settingsFile, h) }
+
+// ErrRunning means that another process has locked the host's directory.
+var ErrRunning = errors.New("this host is already running")
+
+// Lock creates the directory, and reserves it until the result is closed or the process is replaced.
+func (h *Host) Lock() (*os.File, error) {
+	if !h.Has(".") {
+		// Tasks run below the directory as other users, so the umask must not apply.
+		if err := os.MkdirAll(h.Dir, 0o755); err != nil {
+			return nil, err
+		}
+		if err := os.Chmod(h.Dir, 0o755); err != nil {
+			return nil, err
+		}
+	}
+	f, err := os.OpenFile(h.Path("lock"), os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err == nil {
+		return f, nil
+	}
+	f.Close()
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		err = ErrRunning
+	}
+	return nil, fmt.Errorf("%s: %w", h.Dir, err)
+}
+
+// Forget deletes the credentials of a removed host, so that it can join again. It moves the server's
+// data aside, because that data belongs to the old member ID.
+func (h *Host) Forget() error {
+	err := os.Rename(h.Path("server"), h.Path("server.removed-"+time.Now().UTC().Format("20060102-150405")))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	h.Secret = rand.Text()
+	for _, name := range []string{
+		AccessFile, masterAccessFile, workerAccessFile, authorityFile, LoginFile, environmentFile, grantFile, settingsFile,
+	} {
+		if err := os.RemoveAll(h.Path(name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (h *Host) readJSON(name string, into any) error {
+	data, err := os.ReadFile(h.Path(name))
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal([]byte(strings.TrimPrefix(string(data), "\ufeff")), into); err != nil {
+		return fmt.Errorf("read %s: %w", h.Path(name), err)
+	}
+	return nil
+}
+
+func (h *Host) writeJSON(name string, value any) error {
+	data, err := json.MarshalIndent(value, "", "  ")
+	if err != nil {
+		return err
+	}
+	return WriteFile(h.Path(name), append(data, '\n'), 0o600)
+}
+
+// WriteFile replaces a file atomically and durably.
+func WriteFile(path string, data []byte, mode fs.FileMode) error {
+	dir, err := os.Open(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	f, err := os.CreateTemp(dir.Name(), "."+filepath.Base(path)+"-*")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name())
+	_, err = f.Write(data)
+	if err := errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	err = os.Rename(f.Name(), path)
+	_ = dir.Sync() // Some file systems cannot sync a directory.
+	return err
+}

@@ -1,0 +1,90 @@
+package host
+
+import (
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/mwqueue/mw/internal/cluster/enroll"
+)
+
+// Processes returns the names of the mw commands that the host runs, in starting order.
+func (h *Host) Processes() (names []string) {
+	if h.Role == enroll.Server {
+		names = []string{"server", "master"}
+	}
+	if !h.NoWorker {
+		names = append(names, "worker")
+	}
+	return names
+}
+
+// Command returns the command line and the environment of one of the host's processes. Settings that
+// operators may override are variables, and the other settings are flags.
+func (h *Host) Command(program, process string) (argv, env []string, err error) {
+	g, err := h.Grant()
+	if err != nil {
+		return nil, nil, err
+	}
+	self, isServer := g.Member(h.Name)
+	defaults := map[string]string{"MW_CONNECT_TIMEOUT": "0"}
+	var flags []string
+	switch process {
+	case "server":
+		flags = h.serverFlags(g, self)
+	case "master":
+		flags = []string{"--access", h.Path(masterAccessFile), "--api-listen", listenAddress(self.Address, enroll.APIPort)}
+		defaults["MW_DATA"] = h.Path("master")
+		defaults["MW_MASTER_PORTS"] = enroll.DirectPorts
+		defaults["MW_MASTER_API_ADVERTISE"] = self.Address
+	case "worker":
+		file := AccessFile
+		if isServer {
+			file = workerAccessFile
+		}
+		flags = append([]string{"--access", h.Path(file), "--name", h.Name}, h.WorkerFlags...)
+		defaults["MW_WORKER_DATA"] = h.Path("worker")
+		defaults["MW_WORKER_PORTS"] = enroll.DirectPorts
+	}
+	return append([]string{program, process}, flags...), withDefaults(os.Environ(), defaults), nil
+}
+
+func (h *Host) serverFlags(g enroll.Grant, self enroll.Member) []string {
+	flags := []string{
+		"--access", h.Path(AccessFile), "--data", h.Path("server"), "--id", strconv.Itoa(self.ID),
+		"--listen", listenAddress(self.Address, enroll.ClientPort),
+		"--peer-listen", listenAddress(self.Address, enroll.PeerPort),
+		"--set", "standaloneEnabled=false", // lets the ensemble shrink to one server
+	}
+	for _, m := range g.Members {
+		flags = append(flags, "--member", m.Spec())
+	}
+	if len(g.Members) > 1 {
+		flags = append(flags, "--join") // Servers with empty directories must never found a second ensemble.
+	}
+	return flags
+}
+
+// withDefaults returns the inherited variables, and the defaults of the variables that are unset or empty.
+func withDefaults(inherited []string, defaults map[string]string) (env []string) {
+	isSet := make(map[string]bool)
+	for _, variable := range inherited {
+		name, value, _ := strings.Cut(variable, "=")
+		if !selectsCluster(name) && (value != "" || defaults[name] == "") {
+			env, isSet[name] = append(env, variable), true
+		}
+	}
+	for name, value := range defaults {
+		if !isSet[name] {
+			env = append(env, name+"="+value)
+		}
+	}
+	return env
+}
+
+// selectsCluster reports whether a variable could direct a process to another cluster.
+func selectsCluster(name string) bool {
+	return slices.Contains([]string{"MW_SERVERS", "MW_ACCESS", "MW_URL", "MW_TOKEN"}, name) ||
+		strings.HasPrefix(name, "MW_TLS") || strings.HasPrefix(name, "MW_CLUSTER_")
+}
