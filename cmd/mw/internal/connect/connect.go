@@ -96,6 +96,8 @@ func WithTimeout(c *cli.Context, connect func(context.Context) error) error {
 		switch {
 		case deadline.atLimit.Load():
 			return cmdline.WithHint(err, "%s", limitHint)
+		case file == nil && cmdline.Global(c, "servers") == "" && Target(c) != Servers(c):
+			return cmdline.WithHint(err, "%s cannot use the API at %s; it needs an access file or --servers", cmdline.CommandName(c), Target(c))
 		case strings.Contains(Servers(c), ","):
 			// err describes only the last server that was tried.
 			err = cmdline.WithHint(err, `run "mw doctor" to diagnose each server`)
