@@ -21,13 +21,15 @@ import (
 //
 //	page FILE              select the page
 //	instead OLD NEW        from here on, replace the address or directory OLD with NEW
-//	queue                  start a new queue for the following commands
+//	queue [nfs]            start a new queue; with nfs, the commands need their directory on the workers
 //	end                    stop all processes started so far
 //	section HEADING        run the section's sh blocks, and table cells in a column "mw", in one shell
 //	unrun HEADING REASON   mark a section that cannot run here; only its flags are checked
 //
 // A command must exit with 0, or with N if its line has a comment that contains "exits N". Servers,
 // masters and workers run in the background until the script ends.
+//
+// TestInteropGuides runs the scripts of the guides again, with the condition [bed].
 func TestLongManual(t *testing.T) {
 	if runtime.GOOS == "darwin" {
 		t.Skip("macOS's bash has no BASHPID")
@@ -38,9 +40,7 @@ func TestLongManual(t *testing.T) {
 		ts.Check(os.WriteFile(ts.MkAbs("prelude.sh"), []byte(prelude), 0o600))
 		ts.Defer(func() { stopBackground(ts) })
 	}
-	params.Cmds["instead"] = func(ts *testscript.TestScript, _ bool, args []string) {
-		ts.Setenv("INSTEAD", ts.Getenv("INSTEAD")+args[0]+"\n"+args[1]+"\n")
-	}
+	params.Cmds["instead"] = instead
 	params.Cmds["queue"] = func(ts *testscript.TestScript, _ bool, _ []string) {
 		free(ts, false, []string{"MW_SERVERS"})
 		ts.Check(bash(ts, "-c", "mw dev --listen $MW_SERVERS"))
@@ -91,6 +91,31 @@ func bash(ts *testscript.TestScript, args ...string) error {
 }
 
 func runSection(ts *testscript.TestScript, _ bool, args []string) {
+	code := sectionCode(ts, args)
+	codes := ts.MkAbs("codes")
+	ts.Check(os.WriteFile(ts.MkAbs("section.sh"), []byte(code), 0o600))
+	ts.Check(os.WriteFile(codes, nil, 0o600))
+	err := bash(ts, ts.MkAbs("section.sh"))
+	failed, readErr := os.ReadFile(codes)
+	ts.Check(readErr)
+	if err != nil && len(failed) == 0 {
+		ts.Fatalf("%s: %v", args[0], err) // a shell syntax error
+	}
+	if err := checkExitCodes(code, failed); err != nil {
+		ts.Fatalf("%v; the roles logged:\n%s", err, rolesLog(ts))
+	}
+	if slices.ContainsFunc(backgroundPIDs(ts), hasExited) {
+		ts.Fatalf("a server, master or worker exited:\n%s", rolesLog(ts))
+	}
+}
+
+// instead implements the script command "instead OLD NEW".
+func instead(ts *testscript.TestScript, _ bool, args []string) {
+	ts.Setenv("INSTEAD", ts.Getenv("INSTEAD")+args[0]+"\n"+args[1]+"\n")
+}
+
+// sectionCode returns the commands for "section HEADING", with the replacements of "instead".
+func sectionCode(ts *testscript.TestScript, args []string) string {
 	if len(args) != 1 {
 		ts.Fatalf("usage: section HEADING")
 	}
@@ -101,27 +126,21 @@ func runSection(ts *testscript.TestScript, _ bool, args []string) {
 	if pairs := strings.Split(strings.TrimSuffix(ts.Getenv("INSTEAD"), "\n"), "\n"); len(pairs) > 1 {
 		code = strings.NewReplacer(pairs...).Replace(code)
 	}
-	codes := ts.MkAbs("codes")
-	ts.Check(os.WriteFile(ts.MkAbs("section.sh"), []byte(code), 0o600))
-	ts.Check(os.WriteFile(codes, nil, 0o600))
-	err := bash(ts, ts.MkAbs("section.sh"))
-	failed, readErr := os.ReadFile(codes)
-	ts.Check(readErr)
-	if err != nil && len(failed) == 0 {
-		ts.Fatalf("%s: %v", args[0], err) // a shell syntax error
-	}
+	return code
+}
+
+// checkExitCodes compares the failures that the prelude's trap has recorded with the comments in the code.
+func checkExitCodes(code string, failed []byte) error {
 	for i, line := range strings.Split(code, "\n") {
 		got, want := exitOf(i+1, failed), "0"
 		if text := exitsWith.FindStringSubmatch(line); text != nil {
 			want = text[1]
 		}
 		if got != want {
-			ts.Fatalf("%s\nexits %s, want %s (%v); the roles logged:\n%s", line, got, want, err, rolesLog(ts))
+			return fmt.Errorf("%s\nexits %s, want %s", line, got, want)
 		}
 	}
-	if slices.ContainsFunc(backgroundPIDs(ts), hasExited) {
-		ts.Fatalf("a server, master or worker exited:\n%s", rolesLog(ts))
-	}
+	return nil
 }
 
 var exitsWith = regexp.MustCompile(`#.*\bexits (\d+)`)

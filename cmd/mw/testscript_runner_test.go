@@ -92,7 +92,7 @@ func scripts(dir string) testscript.Params {
 		},
 		Condition: func(name string) (bool, error) {
 			switch name {
-			case "api": // see TestLongScriptOverAPI
+			case "api", "bed": // see TestLongScriptOverAPI and TestInteropGuides
 				return false, nil
 			case "container":
 				return inContainer("true").Run() == nil, nil

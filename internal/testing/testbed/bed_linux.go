@@ -28,6 +28,12 @@ type Config struct {
 
 	// Share lists real directories that every host can read at the same path.
 	Share []string
+
+	// NFS gives all hosts one writable directory, /nfs, like a network file system.
+	NFS bool
+
+	// Cgroups mounts the real cgroup file system on the hosts. The test must remove the cgroups that they create.
+	Cgroups bool
 }
 
 // A Bed is a network of hosts. Methods that fail the test must be called from the test's goroutine.

@@ -1,5 +1,5 @@
 # The init process of a host. It runs in new namespaces, in the directory that holds the bed's disks.
-# Arguments: the host's name, and then the real directories to share.
+# Arguments: the host's name, and then the real directories to share. NFS and CGROUPS are true or false.
 set -eu
 name=$1 disk=$PWD/$1 root=$PWD/$1/root
 shift
@@ -16,8 +16,16 @@ mount -t proc proc "$root/proc"
 mount -t sysfs -o ro sysfs "$root/sys"
 mount --rbind /dev "$root/dev"
 mount -t tmpfs shm "$root/dev/shm"
-cat /proc/sys/kernel/random/uuid > "$disk/boot_id"
-mount --bind "$disk/boot_id" "$root/proc/sys/kernel/random/boot_id"
+if $CGROUPS; then
+	mount --rbind /sys/fs/cgroup "$root/sys/fs/cgroup"
+fi
+if $NFS; then # The hosts keep one boot ID, because mw assumes that different kernels cannot share a tmpfs.
+	mkdir -p -m 1777 shared_nfs "$root/nfs"
+	mount --bind shared_nfs "$root/nfs"
+else
+	cat /proc/sys/kernel/random/uuid > "$disk/boot_id"
+	mount --bind "$disk/boot_id" "$root/proc/sys/kernel/random/boot_id"
+fi
 for dir; do
 	mkdir -p "$root/$dir"
 	mount --rbind -o ro "$dir" "$root/$dir"

@@ -19,6 +19,7 @@ type ClusterConfig struct {
 
 	// ByHand issues and copies access files, and starts each role separately, so that a test can
 	// control the roles through [Node]. The firewalls then also open the dynamic ports.
+	// Default: "mw cluster init" and "mw cluster join".
 	ByHand bool
 
 	// S3 puts the blob store on an S3 server on another host. Default: a directory on h1.
@@ -50,20 +51,22 @@ type Cluster struct {
 	// S3 is the host of the S3 server, if there is one.
 	S3 *Host
 
-	cfg ClusterConfig
+	cfg         ClusterConfig
+	workerToken string
 }
 
 // A Node is a host of a cluster. Its worker has the host's name, and the label host=NAME.
 type Node struct {
 	*Host
 	Server, Master, Worker *Process // set only with ByHand
+	Supervisor             *Process // "mw cluster init" or "mw cluster join"; nil with ByHand
 }
 
 // NewCluster starts a cluster in a new bed, and waits until it is ready.
 func NewCluster(t testing.TB, cfg ClusterConfig) *Cluster {
 	t.Helper()
 	Need(t)
-	if cfg.Ports == "" {
+	if cfg.ByHand && cfg.Ports == "" {
 		cfg.Ports = DocumentedPorts + ", 32768-60999"
 	}
 	if cfg.S3 {
@@ -75,11 +78,16 @@ func NewCluster(t testing.TB, cfg ClusterConfig) *Cluster {
 		c.Nodes = append(c.Nodes, &Node{Host: c.AddHost(name)})
 	}
 	c.Laptop = c.AddHost("laptop")
-	store := "/srv/mw-blobs"
+	storeFlags, store := "", "/srv/mw-blobs"
 	if cfg.S3 {
-		store = c.startS3()
+		c.startS3()
+		storeFlags, store = "--endpoint http://s3:9000", "s3://bucket/mw"
 	}
-	c.setUpByHand(store)
+	if cfg.ByHand {
+		c.setUpByHand(storeFlags + " " + store)
+	} else {
+		c.initAndJoin(storeFlags + " --store " + store)
+	}
 
 	c.Laptop.write(CAFile, "644", strings.NewReader(c.Nodes[0].Run("mw access show --ca /etc/mw/access")))
 	for url := range strings.SplitSeq(c.URL, ",") {
@@ -97,9 +105,13 @@ func (c *Cluster) AddWorker(name, flags string) *Node {
 	c.t.Helper()
 	n := &Node{Host: c.AddHost(name)}
 	c.Nodes = append(c.Nodes, n)
-	c.Nodes[0].Run("mw access issue --role worker " + name)
-	c.copyAccessFile(n)
-	n.Worker = c.startRole(n, "worker --name "+name+" --run-as mw "+n.workerFlags(flags))
+	if c.cfg.ByHand {
+		c.Nodes[0].Run("mw access issue --role worker " + name)
+		c.copyAccessFile(n)
+		n.Worker = c.startRole(n, "worker --name "+name+" --run-as mw "+n.workerFlags(flags))
+	} else {
+		c.startSupervisor(n, "join "+c.workerToken, flags)
+	}
 	c.AwaitWorker(name)
 	return n
 }
@@ -114,8 +126,7 @@ func (n *Node) workerFlags(more string) string {
 	return fmt.Sprintf("--run-as-owner --slots 4 --label host=%s %s", n.Name, more)
 }
 
-// startS3 starts SeaweedFS, and returns the flags and the location for "mw store set".
-func (c *Cluster) startS3() string {
+func (c *Cluster) startS3() {
 	c.t.Helper()
 	c.S3 = c.AddHost("s3")
 	c.S3.OpenPorts("9000")
@@ -123,7 +134,23 @@ func (c *Cluster) startS3() string {
 		-master.telemetry=false -master.peers none -master.volumeSizeLimitMB 256 -volume.max 30 \
 		-volume.minFreeSpace 100MiB -s3 -s3.ip.bind 0.0.0.0 -s3.port 9000 -s3.port.iceberg 0`)
 	c.Laptop.Await("curl -sS s3:9000") // The first upload creates the bucket.
-	return "--endpoint http://s3:9000 s3://bucket/mw"
+}
+
+func (c *Cluster) initAndJoin(storeFlags string) {
+	c.t.Helper()
+	first := c.Nodes[0]
+	c.startSupervisor(first, "init --address h1 "+storeFlags, c.cfg.WorkerFlags)
+	serverToken := first.Supervisor.AwaitOutput(`mwjoin_server_\S+`)
+	c.workerToken = first.Supervisor.AwaitOutput(`mwjoin_worker_\S+`)
+	for _, n := range c.Nodes[1:] {
+		c.startSupervisor(n, "join --address "+n.Name+" "+serverToken, c.cfg.WorkerFlags)
+	}
+}
+
+func (c *Cluster) startSupervisor(n *Node, args, workerFlags string) {
+	c.t.Helper()
+	n.Supervisor = c.startRole(n, "cluster "+args+" -- "+n.workerFlags(workerFlags))
+	n.Supervisor.AwaitOutput("^" + n.Name + " is ready$")
 }
 
 func (c *Cluster) setUpByHand(store string) {
@@ -157,6 +184,6 @@ func (c *Cluster) logIn(user, tokenArgs string) Shell {
 	c.t.Helper()
 	s := c.Laptop.As(user)
 	s.WriteFile("token", c.Nodes[0].Run("mw token create "+tokenArgs))
-	s.Run("mw login --tls-ca " + CAFile + " " + c.URL + " < token")
+	s.Await("mw login --tls-ca " + CAFile + " " + c.URL + " < token")
 	return s
 }

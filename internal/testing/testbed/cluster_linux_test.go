@@ -4,7 +4,7 @@ import "testing"
 
 func TestInteropClusterSetUpByHand(t *testing.T) {
 	t.Parallel()
-	c := NewCluster(t, ClusterConfig{ByHand: true, S3: true})
+	c := NewCluster(t, ClusterConfig{ByHand: true})
 	c.AddWorker("w1", "")
 	c.Alice.WriteFile("in", "input")
 	for _, n := range c.Nodes {

@@ -7,12 +7,14 @@
 //	h1.Await("mw zk ls /")
 //	h1.Silence()
 //
+// [NewCluster] returns a bed with a secured three-host cluster and logged-in users.
+//
 // # Hosts
 //
 // A host has its own network, mount, PID, IPC and UTS namespaces. Its root file system is a
 // copy-on-write view of the real one, with empty /home, /root, /run, /srv, /tmp and /var/lib
-// directories. Hosts share no writable file, and have no cgroup file system. Each host has the mw
-// binary in /usr/local/bin, the accounts alice and bob, and the system account mw.
+// directories. By default, hosts share no writable file, and have no cgroup file system. Each host has
+// the mw binary in /usr/local/bin, the accounts alice and bob, and the system account mw.
 //
 // # Network
 //

@@ -33,7 +33,7 @@ func (b *Bed) AddHost(name string) *Host {
 	h.IP = fmt.Sprintf("10.77.0.%d", h.number)
 	h.Shell = h.As("root")
 	b.hosts = append(b.hosts, h)
-	b.onHub(fmt.Sprintf("echo %s %s >> etc_hosts", h.IP, name))
+	h.AddNames(name)
 	h.PowerOn()
 	h.ReplaceBinary(b.cfg.Binary)
 	return h
@@ -53,7 +53,8 @@ func (h *Host) PowerOn() {
 	b := h.bed
 	b.t.Helper()
 	const flags = syscall.CLONE_NEWNET | syscall.CLONE_NEWPID | syscall.CLONE_NEWUTS | syscall.CLONE_NEWIPC
-	onDisks := []string{"nsenter", "--target", b.hub.pid, "--mount", "env", "-C", b.disks}
+	onDisks := []string{"nsenter", "--target", b.hub.pid, "--mount", "env", "-C", b.disks,
+		fmt.Sprint("NFS=", b.cfg.NFS), fmt.Sprint("CGROUPS=", b.cfg.Cgroups)}
 	h.init.Store(b.startNamespace(onDisks, flags, bootScript, append([]string{h.Name}, b.cfg.Share...)...))
 	h.connect()
 }
@@ -81,6 +82,9 @@ func (h *Host) Install(file, path string) {
 	defer f.Close()
 	h.write(path, "755", f)
 }
+
+// Path returns the path under which the test can read a file of the host, until the host is powered off.
+func (h *Host) Path(file string) string { return "/proc/" + h.init.Load().pid + "/root" + file }
 
 // enter calls f on a thread that has joined one of the host's namespaces, such as "net".
 func (h *Host) enter(kind string, f func() error) error {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"regexp"
+	"strings"
 )
 
 // switchSetup creates the switch. Its filter passes ARP, so that a sender gets no "host unreachable" error.
@@ -42,6 +43,12 @@ func (h *Host) connect() {
 	h.bed.onHub(fmt.Sprintf("ip link add %s up master switch type veth peer eth0 address 02:00:00:00:00:%02x netns %s",
 		h.switchPort(), h.number, h.init.Load().pid))
 	h.Run(fmt.Sprintf(hostSetup, h.bed.cfg.Ports, h.IP))
+}
+
+// AddNames makes more names resolve to the host. Running Go programs notice them within five seconds.
+func (h *Host) AddNames(names ...string) {
+	h.bed.t.Helper()
+	h.bed.onHub("echo " + h.IP + " " + Quote(strings.Join(names, " ")) + " >> etc_hosts")
 }
 
 // OpenPorts opens more TCP ports until the host reboots, for example "80, 9000-9100".
