@@ -3,6 +3,7 @@ package access
 import (
 	"crypto"
 	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -50,6 +51,7 @@ type File struct {
 	certs   []*x509.Certificate // the machine's certificate, then any intermediates
 	roots   []*x509.Certificate // trusted CA certificates
 	apiCert *x509.Certificate   // see apiBlockType; may be nil
+	links   []*pem.Block        // see linkBlockType
 }
 
 // maxFileSize is far larger than any valid access file.

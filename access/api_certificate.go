@@ -15,6 +15,17 @@ const (
 	apiCommonName = "mw-api"
 )
 
+// A link is the cross-signed CA certificate of a finished rotation. The API presents the links, newest first, so
+// that clients with an earlier CA can verify it. Links grant nothing to the holders of earlier access files.
+const (
+	linkBlockType = "MW AUTHORITY LINK"
+	maxLinks      = 16
+)
+
+func (d document) links() []*pem.Block {
+	return slices.DeleteFunc(slices.Clone(d.blocks), func(b *pem.Block) bool { return b.Type != linkBlockType })
+}
+
 // APICertificate returns the certificate with which a master serves HTTPS. The result is false if
 // the file has none, for example because an older version issued it.
 func (f *File) APICertificate() (tls.Certificate, bool) {
@@ -29,6 +40,9 @@ func (f *File) APICertificate() (tls.Certificate, bool) {
 	for _, c := range f.certs[1:] {
 		chain = append(chain, c.Raw)
 	}
+	for _, link := range f.links {
+		chain = append(chain, link.Bytes)
+	}
 	return tls.Certificate{Certificate: chain, PrivateKey: f.key, Leaf: leaf}, slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 }
 
@@ -42,6 +56,7 @@ func (f *File) CACertificates() (text []byte) {
 
 // loadAPICertificate reads the second certificate, if the file has a valid one.
 func (f *File) loadAPICertificate(d document) {
+	f.links = d.links()
 	for _, block := range d.blocks {
 		if block.Type != apiBlockType {
 			continue

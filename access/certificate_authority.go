@@ -33,6 +33,8 @@ type Authority struct {
 	root                 *x509.Certificate
 	crossSigned, oldRoot *x509.Certificate
 
+	links []*pem.Block // see linkBlockType
+
 	rotating bool // the previous credentials are still accepted
 
 	// These fields are used with Digest. oldPasswords holds the passwords from before the last
@@ -127,6 +129,7 @@ func (a *Authority) encode() ([]byte, error) {
 			return nil, err
 		}
 		d.blocks = append(d.blocks, &pem.Block{Type: "PRIVATE KEY", Bytes: secret})
+		d.blocks = append(d.blocks, a.links...)
 		d.addCertificates(a.root, a.crossSigned, a.oldRoot)
 	}
 	return d.encode("authority"), nil
@@ -174,7 +177,7 @@ func parseAuthority(text []byte) (*Authority, error) {
 	case len(certs) != 1 && len(certs) != 3, !matchesKey(certs[0], key):
 		return nil, errors.New("lacks a certificate, or its private key does not match its certificate: restore it from a backup")
 	}
-	a.key, a.root = key, certs[0]
+	a.key, a.root, a.links = key, certs[0], d.links()
 	if len(certs) == 3 {
 		a.crossSigned, a.oldRoot = certs[1], certs[2]
 	}
@@ -233,6 +236,10 @@ func (a *Authority) Rotate() error {
 func (a *Authority) Finish() error {
 	if !a.rotating {
 		return errors.New("access: no key rotation is in progress")
+	}
+	if a.crossSigned != nil {
+		kept := a.links[:min(len(a.links), maxLinks-1)]
+		a.links = append([]*pem.Block{{Type: linkBlockType, Bytes: a.crossSigned.Raw}}, kept...)
 	}
 	a.rotating, a.crossSigned, a.oldRoot = false, nil, nil
 	return nil

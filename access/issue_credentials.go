@@ -123,6 +123,9 @@ func (a *Authority) certify(d *document, r Request) error {
 		}
 		d.blocks = append(d.blocks, &pem.Block{Type: apiBlockType, Bytes: api.Raw})
 	}
+	if r.Role >= task.RoleMaster {
+		d.blocks = append(d.blocks, a.links...)
+	}
 	d.addCertificates(own, a.crossSigned, a.root, a.oldRoot)
 	return nil
 }
