@@ -73,7 +73,8 @@ func hasOversizedArguments(s task.Spec) bool {
 	for _, arg := range s.Argv {
 		size += len(arg) + len(`"",`)
 	}
-	return size > 32<<10 && len(s.Encode()) > maxSpecBytes
+	// Encoding the largest arguments would take hundreds of megabytes.
+	return size > 32*maxSpecBytes || size > 32<<10 && len(s.Encode()) > maxSpecBytes
 }
 
 // shrink moves an oversized stdin, and then oversized arguments, to the blob store. Without a store,

@@ -152,7 +152,7 @@ func keyConflict(holder task.ID, key string) error {
 func (c *Client) afterNamesakes(ctx context.Context, spec task.Spec) ([]task.After, error) {
 	after := slices.Clone(spec.After)
 	q := Query{Name: spec.Name, NoControl: true, Brief: true}
-	if caller.From(ctx).Verified {
+	if who := c.Caller(ctx); who.Verified || who.Name != spec.Owner {
 		q.Owner = spec.Owner
 	}
 	for t, err := range c.All(ctx, q) {

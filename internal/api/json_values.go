@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/internal/syntax/units"
@@ -47,7 +48,7 @@ type List []string
 
 // UnmarshalJSON implements [json.Unmarshaler].
 func (l *List) UnmarshalJSON(data []byte) (err error) {
-	texts := make([]Text, 1)
+	texts := make([]Text, max(1, countItems(data)))
 	if data[0] == '[' || data[0] == 'n' {
 		err = json.Unmarshal(data, &texts)
 	} else {
@@ -135,6 +136,7 @@ func RangesFrom(ranges []array.Range, position int) []array.Range {
 
 // convert applies f to each item. The result is nil if there are no items.
 func convert[A, B any](items []A, f func(A) B) (out []B) {
+	out = slices.Grow(out, len(items))
 	for _, item := range items {
 		out = append(out, f(item))
 	}

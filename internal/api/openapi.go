@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// OpenAPIPath is the path of the API's description. It is the only route that needs no token.
+// OpenAPIPath is the path of the API's description. It needs no token.
 const OpenAPIPath = "/v1/openapi.json"
 
 // An Operation is a route with its Go types.
@@ -25,6 +25,8 @@ type Operation struct {
 const apiDescription = `The HTTP API of mw, a distributed task queue. Every master serves it.
 
 Unknown fields and query parameters are errors. Responses may gain fields and enum values in later versions.
+
+GET /v1/healthz and GET /v1/readyz are health and readiness checks. They need no token, and respond with status 200 or 503.
 
 To check a task, read its field "state": only "done" means success. The fields "phase", "label" and "group" are derived for display.
 
@@ -82,6 +84,12 @@ func (s *schemas) operation(op Operation) object {
 		}
 		parameters = append(parameters, parameter)
 	}
+	if op.Receipt {
+		parameters = append(parameters, object{
+			"name": KeyHeader, "in": "header", "required": false, "schema": ofType("string"),
+			"description": "Makes the request safe to repeat for 24 hours, on any master.",
+		})
+	}
 	o := object{"operationId": op.Name, "summary": op.Summary, "description": op.permissions(), "parameters": parameters, "responses": s.responses(op)}
 	if op.Audience != "" {
 		o["x-mw-audience"] = op.Audience // A tag would move the operation to another class in generated clients.
@@ -130,9 +138,12 @@ func (s *schemas) responses(op Operation) object {
 		success["content"] = content(MediaJSON, s.of(op.Response))
 	}
 	responses := object{strconv.Itoa(status): success, "default": object{"$ref": "#/components/responses/Problem"}}
+	if op.Receipt && status == http.StatusCreated {
+		responses["200"] = object{"description": "The response to an earlier request with the same key.", "content": success["content"]}
+	}
 	for _, p := range Parameters(op.Request) {
 		switch p.Name {
-		case "Idempotency-Key":
+		case KeyHeader:
 			responses["200"] = object{"description": "The tasks already existed.", "content": success["content"]}
 		case "If-None-Match":
 			responses["304"] = object{"description": "The content has not changed."}

@@ -16,6 +16,7 @@ import (
 	"github.com/mwqueue/mw/internal/record/webhook"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/store/outbox"
+	"github.com/mwqueue/mw/internal/store/receipts"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -111,6 +112,7 @@ var sentinels = []struct {
 
 	{"too_many", http.StatusConflict, ErrTooMany},
 	{"key_used", http.StatusConflict, submit.ErrKeyUsed},
+	{"unresolved", http.StatusConflict, receipts.ErrUnresolved},
 	{"host_not_allowed", http.StatusConflict, webhook.ErrNotAllowed},
 	{"token_exists", http.StatusConflict, auth.ErrTokenExists},
 	{"has_dependents", http.StatusConflict, submit.ErrHasDependents},

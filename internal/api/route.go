@@ -28,6 +28,9 @@ import (
 // DefaultPort is the port on which masters serve the API.
 const DefaultPort = "7181"
 
+// KeyHeader is the header that holds a request's idempotency key.
+const KeyHeader = "Idempotency-Key"
+
 // KeepAliveInterval is the longest silence in a stream.
 const KeepAliveInterval = 10 * time.Second
 
@@ -63,6 +66,9 @@ type Route struct {
 	// Once is true if repeating the request could repeat its effect or change its response. Clients
 	// do not retry such a request after a lost response.
 	Once bool
+
+	// Receipt is true if a [KeyHeader] makes the request safe to repeat. The server then stores the response.
+	Receipt bool
 
 	Status  int    // the status of a successful response; default: 200, or 204 without content
 	Media   string // the media type of a [Download]

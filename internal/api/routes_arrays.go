@@ -59,7 +59,7 @@ var (
 		Summary: "Cancel elements, and stream one report per range",
 	}
 	RetryElements = Call[ElementQuery, ops.Ref]{
-		Name: "retryElements", Method: "POST", Path: "/v1/tasks/{id}/elements/retry", Role: auth.User, Own: true, Once: true, Status: http.StatusCreated, MaxBody: MaxBatchBody,
+		Name: "retryElements", Method: "POST", Path: "/v1/tasks/{id}/elements/retry", Role: auth.User, Own: true, Once: true, Receipt: true, Status: http.StatusCreated, MaxBody: MaxBatchBody,
 		Summary: "Submit finished elements again, as a new array",
 	}
 )

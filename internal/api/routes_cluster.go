@@ -91,11 +91,11 @@ var (
 		Summary: "Resume a paused schedule",
 	}
 	RunSchedule = Call[Name, ops.Ref]{
-		Name: "runSchedule", Method: "POST", Path: "/v1/schedules/{name}/run", Role: auth.User, OwnSchedule: true, Once: true, Status: http.StatusCreated,
+		Name: "runSchedule", Method: "POST", Path: "/v1/schedules/{name}/run", Role: auth.User, OwnSchedule: true, Once: true, Receipt: true, Status: http.StatusCreated,
 		Summary: "Submit a schedule's task immediately",
 	}
 	Backfill = Stream[Named[ops.Backfill], ops.BackfillRun, None]{
-		Name: "backfill", Method: "POST", Path: "/v1/schedules/{name}/backfill", Role: auth.User, OwnSchedule: true, Once: true,
+		Name: "backfill", Method: "POST", Path: "/v1/schedules/{name}/backfill", Role: auth.User, OwnSchedule: true, Once: true, Receipt: true,
 		Summary: "Submit runs of a schedule for past times, and stream one report per time",
 	}
 	DeleteSchedule = Call[Name, None]{

@@ -6,8 +6,18 @@ import (
 	"github.com/mwqueue/mw/internal/security/auth"
 )
 
+// These checks need no token. They are also served under /v1.
+const (
+	HealthPath = "/healthz" // succeeds while the process serves requests
+	ReadyPath  = "/readyz"  // succeeds if the master, active or not, reaches the queue on a quorum of servers
+)
+
 // The routes for diagnostics.
 var (
+	GetAuthority = Call[None, Authority]{
+		Name: "getAuthority", Method: "GET", Path: "/v1/authority",
+		Summary: "Get the cluster's current CA certificates, to follow a rotation",
+	}
 	Diagnose = Call[None, Diagnosis]{
 		Name: "diagnose", Method: "GET", Path: "/v1/cluster/diagnosis", Role: auth.Viewer,
 		Summary: "Run the checks of mw doctor on the master",
@@ -32,4 +42,9 @@ func NewDiagnosis(r doctor.Report) Diagnosis {
 		Good:     append([]doctor.Check{}, r.Good...),
 		Unknown:  append([]doctor.Check{}, r.Unknown...),
 	}
+}
+
+// An Authority holds the CA certificates that a master trusts.
+type Authority struct {
+	CA string `json:"ca" doc:"PEM certificates. Empty if the master does not use its access file's certificate."`
 }

@@ -3,13 +3,14 @@ package api
 import (
 	"time"
 
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/record/owners"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/task"
 )
 
-// These routes manage the limits of owners, and read the audit log.
+// These routes manage owners, and read the audit log.
 var (
 	ListOwners = Call[None, Owners]{
 		Name: "listOwners", Method: "GET", Path: "/v1/owners", Role: auth.Viewer,
@@ -18,6 +19,10 @@ var (
 	SetOwnerLimits = Call[Named[owners.Limits], None]{
 		Name: "setOwnerLimits", Method: "POST", Path: "/v1/owners/{name}/limits", Role: auth.Admin,
 		Summary: "Change the given limits of an owner, or remove all limits if none is given. The name * selects the default",
+	}
+	RemoveOwner = Stream[Name, None, ops.OwnerRemoval]{
+		Name: "removeOwner", Method: "DELETE", Path: "/v1/owners/{name}", Role: auth.Admin, Once: true,
+		Summary: "Remove an owner's tokens, schedules, private secrets and waiting tasks",
 	}
 	ListAudit = Call[AuditQuery, AuditEntries]{
 		Name: "listAudit", Method: "GET", Path: "/v1/audit", Role: auth.Viewer,

@@ -11,6 +11,10 @@ var (
 		Name: "listSecrets", Method: "GET", Path: "/v1/secrets", Role: auth.User,
 		Summary: "List the caller's private secrets and the shared secrets, without their values",
 	}
+	ListAllSecrets = Call[None, Secrets]{
+		Name: "listAllSecrets", Method: "GET", Path: "/v1/cluster/secrets", Role: auth.Admin,
+		Summary: "List the shared secrets and every owner's private secrets, without their values",
+	}
 	SetSecret = Call[Named[SecretValue], None]{
 		Name: "setSecret", Method: "PUT", Path: "/v1/secrets/{name}", Role: auth.User,
 		Summary: "Create or replace a private secret of the caller",

@@ -7,7 +7,7 @@ import (
 
 // SignalTask reaches a task's running commands.
 var SignalTask = Call[SignalQuery, Count]{
-	Name: "signalTask", Method: "POST", Path: "/v1/tasks/{id}/signal", Role: auth.User, Own: true, Once: true,
+	Name: "signalTask", Method: "POST", Path: "/v1/tasks/{id}/signal", Role: auth.User, Own: true, Once: true, Receipt: true,
 	Summary: "Send a signal to a task's running commands, or requeue them, and count the commands",
 }
 

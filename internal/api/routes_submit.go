@@ -43,7 +43,7 @@ var (
 
 // A Submission is a request that creates tasks.
 type Submission[T any] struct {
-	Key  string `header:"Idempotency-Key" doc:"Makes the request safe to repeat, on any master. It becomes the key of the first task. Further tasks get KEY/INDEX. A task's own key overrides it."`
+	Key  string `header:"Idempotency-Key" doc:"Makes the request safe to repeat, on any master. It becomes the key of the first task. Further tasks get KEY/INDEX. A task's own key overrides it. If that key expires, as with unique, the response is kept for 24 hours instead."`
 	Body T
 }
 

@@ -81,7 +81,7 @@ var (
 		Summary: "Delete a finished task with its output",
 	}
 	RetryTask = Call[TaskPath, ops.Ref]{
-		Name: "retryTask", Method: "POST", Path: "/v1/tasks/{id}/retry", Role: auth.User, Own: true, Once: true, Status: http.StatusCreated,
+		Name: "retryTask", Method: "POST", Path: "/v1/tasks/{id}/retry", Role: auth.User, Own: true, Once: true, Receipt: true, Status: http.StatusCreated,
 		Summary: "Submit a finished task again",
 	}
 	ControlTasks = Stream[Body[ControlRequest], TaskReport, None]{
@@ -89,7 +89,7 @@ var (
 		Summary: "Cancel, hold, release or delete several tasks, and stream one report per task",
 	}
 	RetryTasks = Stream[Body[Targets], TaskReport, None]{
-		Name: "retryTasks", Method: "POST", Path: "/v1/tasks/retry", Role: auth.User, Once: true, MaxBody: MaxBatchBody,
+		Name: "retryTasks", Method: "POST", Path: "/v1/tasks/retry", Role: auth.User, Once: true, Receipt: true, MaxBody: MaxBatchBody,
 		Summary: "Submit several finished tasks again, and stream one report per task",
 	}
 	RequestCancel = Call[RefQuery, ops.Ref]{
@@ -235,7 +235,7 @@ type Targets struct {
 	IDs IDs `json:"ids"` // The tasks to apply the operation to.
 
 	// Matched is true if the IDs come from a list, newest first. Tasks in the wrong state and tasks
-	// of other owners are then skipped without a report.
+	// of other owners are then skipped without a report. If all tasks belong to others, the status is 403.
 	Matched bool `json:"matched,omitempty"`
 }
 

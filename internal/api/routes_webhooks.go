@@ -28,7 +28,7 @@ var (
 		Summary: "List recent webhook deliveries, newest task first",
 	}
 	RetryWebhook = Call[TaskPath, None]{
-		Name: "retryWebhook", Method: "POST", Path: "/v1/tasks/{id}/webhook/retry", Role: auth.User, Own: true, Once: true,
+		Name: "retryWebhook", Method: "POST", Path: "/v1/tasks/{id}/webhook/retry", Role: auth.User, Own: true, Once: true, Receipt: true,
 		Summary: "Send a task's pending or failed webhook again immediately",
 	}
 )

@@ -20,7 +20,7 @@ var (
 		Summary: "Submit a workflow in its stored form",
 	}
 	ResumeTask = Stream[Resume, ops.Rerun, None]{
-		Name: "resumeTask", Method: "POST", Path: "/v1/tasks/{id}/resume", Role: auth.User, Own: true, Once: true,
+		Name: "resumeTask", Method: "POST", Path: "/v1/tasks/{id}/resume", Role: auth.User, Own: true, Once: true, Receipt: true,
 		Summary: "Submit again what did not succeed in a workflow, array or task, and stream the new tasks",
 	}
 	ListSteps = Call[TaskPath, Steps]{

@@ -5,11 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 	"unicode"
 	"unicode/utf16"
 
@@ -26,23 +26,13 @@ const maxNesting = 16
 // unknown and repeated fields, trailing data, null in place of a list item, surplus items of a pair, and
 // strings that are not Unicode.
 func DecodeStrict(data []byte, to any) error {
-	if err := decodeKnown(data, to); err != nil {
+	if err := json.Unmarshal(data, to); err != nil { // A json.Decoder would copy the data.
+		if strings.HasSuffix(err.Error(), "after top-level value") {
+			return errors.New("more data follows the JSON value")
+		}
 		return err
 	}
 	return lossCheck{}.value(reflect.TypeOf(to).Elem(), bytes.TrimSpace(data))
-}
-
-// decodeKnown decodes one JSON value. It rejects unknown fields and trailing data.
-func decodeKnown(data []byte, to any) error {
-	dec := json.NewDecoder(bytes.NewReader(data))
-	dec.DisallowUnknownFields()
-	if err := dec.Decode(to); err != nil {
-		return err
-	}
-	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return errors.New("more data follows the JSON value")
-	}
-	return nil
 }
 
 // A lossCheck compares valid JSON with the type that has decoded it.
@@ -52,6 +42,9 @@ type lossCheck struct {
 	// anyText permits unpaired surrogates. A worker's report must not be refused for a character in an
 	// error message.
 	anyText bool
+
+	// anyFields permits unknown fields, within a type that has its own encoding.
+	anyFields bool
 }
 
 func (c lossCheck) value(t reflect.Type, data []byte) error {
@@ -87,10 +80,14 @@ func (c lossCheck) value(t reflect.Type, data []byte) error {
 
 func (c lossCheck) fields(t reflect.Type, data []byte) error {
 	declared, seen, hasEmpty := jsonfields.Of(t), make([]string, 0, 16), false
+	c.anyFields = c.anyFields || reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]())
 	for name, value := range jsonfields.Members(data) {
 		name, field := declared.Find(name)
-		if field == nil { // The type has its own encoding.
+		if field == nil && c.anyFields {
 			continue
+		}
+		if field == nil {
+			return fmt.Errorf("unknown field %.80q", name)
 		}
 		if slices.Contains(seen, name) {
 			return fmt.Errorf("field %q is given more than once", name)

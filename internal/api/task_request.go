@@ -7,11 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/record/payloadlist"
+	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -179,8 +181,13 @@ type TaskOrBatch []TaskRequest
 // UnmarshalJSON implements [json.Unmarshaler].
 func (b *TaskOrBatch) UnmarshalJSON(data []byte) error {
 	if data[0] == '[' {
-		return decodeKnown(data, (*[]TaskRequest)(b))
+		return json.Unmarshal(data, (*[]TaskRequest)(b))
 	}
 	*b = make(TaskOrBatch, 1)
-	return decodeKnown(data, &(*b)[0])
+	for name, value := range jsonfields.Members(data) {
+		if strings.EqualFold(name, "values") { // Growing a list of millions would take several times its size.
+			(*b)[0].Values = slices.Grow((*b)[0].Values, countItems(value))
+		}
+	}
+	return json.Unmarshal(data, &(*b)[0])
 }

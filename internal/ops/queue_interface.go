@@ -132,6 +132,7 @@ type Cluster interface {
 	SetLimit(ctx context.Context, name string, l task.Limit) error
 	RemoveLimit(ctx context.Context, name string) error
 	Owners(ctx context.Context) (all []owners.State, counted bool, err error)
+	RemoveOwner(ctx context.Context, name string) (OwnerRemoval, error)
 	SetOwnerLimits(ctx context.Context, name string, l owners.Limits) error
 	Audit(ctx context.Context, q audit.Query) ([]audit.Entry, error)
 }

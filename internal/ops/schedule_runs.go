@@ -9,14 +9,15 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/timetable"
 )
 
 // ScheduleRuns yields the tasks that a schedule has submitted and their retries, newest first. The
-// schedule may have been deleted.
-func ScheduleRuns(ctx context.Context, q Queue, name string) iter.Seq2[Task, error] {
+// schedule may have been deleted. If sameOwner is true, it omits the runs from when the name had another owner.
+func ScheduleRuns(ctx context.Context, q Queue, name string, sameOwner bool) iter.Seq2[Task, error] {
 	return func(yield func(Task, error) bool) {
 		s, missing := q.Schedule(ctx, name)
 		if missing != nil && !errors.Is(missing, submit.ErrNoSchedule) {
@@ -24,7 +25,8 @@ func ScheduleRuns(ctx context.Context, q Queue, name string) iter.Seq2[Task, err
 			return
 		}
 		for t, err := range q.All(ctx, submit.Query{Name: cmp.Or(s.Spec.Name, name), NoControl: true}) {
-			if err != nil || t.Spec.Schedule == name {
+			isForeign := sameOwner && s.Spec.Owner != "" && t.Spec.Owner != "" && t.Spec.Owner != s.Spec.Owner
+			if err != nil || t.Spec.Schedule == name && !isForeign {
 				if missing = nil; !yield(t, err) {
 					return
 				}
@@ -67,7 +69,7 @@ func (d Direct) Backfill(ctx context.Context, name string, b Backfill, report fu
 		return err
 	}
 	existing := make(map[int64]task.ID)
-	for t, err := range ScheduleRuns(ctx, d, name) {
+	for t, err := range ScheduleRuns(ctx, d, name, caller.From(ctx).Verified) {
 		if err != nil {
 			return err
 		}

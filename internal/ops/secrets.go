@@ -3,7 +3,10 @@ package ops
 import (
 	"cmp"
 	"context"
+	"errors"
+	"slices"
 
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/secret"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/security/seal"
@@ -14,6 +17,7 @@ import (
 // Secrets manages secrets. No method returns a value.
 type Secrets interface {
 	Secrets(ctx context.Context) ([]submit.Secret, error)
+	AllSecrets(ctx context.Context) ([]submit.Secret, error)
 	SetSecret(ctx context.Context, name, value string, shared bool) error
 	RemoveSecret(ctx context.Context, name string, shared bool) error
 	EnvironmentKey(ctx context.Context) (publicKey []byte, err error)
@@ -68,4 +72,40 @@ func secretScope(ctx context.Context, shared bool) context.Context {
 		return caller.With(ctx, caller.Identity{Name: caller.From(ctx).Name})
 	}
 	return ctx
+}
+
+// AllSecrets lists the shared secrets, and then the private secrets of every owner. The HTTP API must allow
+// only administrators to call it.
+func (d Direct) AllSecrets(ctx context.Context) ([]submit.Secret, error) {
+	all, err := d.Client.Secrets(secretScope(ctx, true))
+	if err != nil {
+		return nil, err
+	}
+	s, err := d.Client.Session(ctx)
+	if err != nil {
+		return nil, err
+	}
+	owners, _, err := s.Children(ctx, secret.PrivatePath)
+	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+		return nil, err
+	}
+	slices.Sort(owners)
+	for _, owner := range owners {
+		private, err := d.privateSecretsOf(ctx, owner)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, private...)
+	}
+	return all, nil
+}
+
+func (d Direct) privateSecretsOf(ctx context.Context, owner string) ([]submit.Secret, error) {
+	usable, err := d.Client.Secrets(asOwner(ctx, owner))
+	return slices.DeleteFunc(usable, func(s submit.Secret) bool { return s.Owner == "" }), err
+}
+
+// asOwner returns the context in which the client's secret methods apply to an owner's private secrets.
+func asOwner(ctx context.Context, owner string) context.Context {
+	return caller.With(ctx, caller.Identity{Name: owner, Verified: true})
 }

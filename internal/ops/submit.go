@@ -105,6 +105,7 @@ type Dependency struct {
 // [task.Spec]. It checks that every task exists and is not a control request.
 func (d Direct) ResolveDependencies(ctx context.Context, deps []Dependency) (after []task.After, err error) {
 	var unchecked []task.ID
+	seen := make(map[task.After]bool)
 	for _, dep := range deps {
 		ids := []task.ID{dep.Task}
 		switch {
@@ -122,13 +123,15 @@ func (d Direct) ResolveDependencies(ctx context.Context, deps []Dependency) (aft
 			return nil, fmt.Errorf("%s: %w", dep.Source, err)
 		}
 		for _, id := range ids {
-			after = append(after, task.After{Task: id, If: dep.If, Each: dep.Each})
+			if a := (task.After{Task: id, If: dep.If, Each: dep.Each}); !seen[a] {
+				seen[a], after = true, append(after, a)
+			}
 		}
 	}
 	slices.SortFunc(after, func(a, b task.After) int {
 		return cmp.Or(task.CompareIDs(a.Task, b.Task), cmp.Compare(a.If, b.If), cmp.Compare(a.Each, b.Each))
 	})
-	if after = slices.Compact(after); len(after) > task.MaxAfter {
+	if len(after) > task.MaxAfter {
 		return nil, InvalidError(fmt.Sprintf("the task has %d dependencies, the maximum is %d", len(after), task.MaxAfter))
 	}
 	return after, d.checkDependencies(ctx, unchecked)

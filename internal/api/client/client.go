@@ -25,6 +25,7 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/rs/zerolog"
+	"golang.org/x/sync/singleflight"
 )
 
 // Config configures a [Client].
@@ -55,6 +56,8 @@ type Client struct {
 
 	current      atomic.Int64 // selects the URL of the next request
 	outageLogged atomic.Bool
+	lastResponse atomic.Pointer[time.Time]
+	checks       singleflight.Group // readiness checks, by URL
 
 	interrupted sync.Map // maps a *submit.UnknownError to its *submission
 	waits       waitSet

@@ -16,3 +16,9 @@ func (c *Client) StoreHealth(ctx context.Context) (blobstore.StoreHealth, error)
 func (c *Client) Diagnose(ctx context.Context) (api.Diagnosis, error) {
 	return call(ctx, c, api.Diagnose, api.None{})
 }
+
+// Authority returns the cluster's current CA certificates; see [api.GetAuthority].
+func (c *Client) Authority(ctx context.Context) (string, error) {
+	out, err := call(ctx, c, api.GetAuthority, api.None{})
+	return out.CA, err
+}

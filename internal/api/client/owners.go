@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/record/owners"
 	"github.com/mwqueue/mw/internal/security/audit"
 )
@@ -28,4 +29,9 @@ func (c *Client) Audit(ctx context.Context, q audit.Query) ([]audit.Entry, error
 	}
 	out, err := call(ctx, c, api.ListAudit, in)
 	return out.Entries, err
+}
+
+// RemoveOwner implements [ops.Cluster].
+func (c *Client) RemoveOwner(ctx context.Context, name string) (ops.OwnerRemoval, error) {
+	return stream(ctx, c, api.RemoveOwner, fixed(api.Name{Name: name}), func(api.None) error { return nil })
 }

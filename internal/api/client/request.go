@@ -55,6 +55,9 @@ func (c *Client) retry(ctx context.Context, route api.Route, attempt func(base s
 	pause := coordinator.Backoff{First: 20 * time.Millisecond, Most: time.Second}
 	var last *outage
 	for {
+		if route.Once {
+			c.checkIfIdle(ctx)
+		}
 		at := c.current.Load()
 		err := attempt(c.bases[at%int64(len(c.bases))])
 		if own, ok := err.(callbackError); ok {
@@ -131,6 +134,7 @@ func (c *Client) send(ctx context.Context, base string, route api.Route, in any,
 	r := &response{silence: silence}
 	r.ctx, r.cancel = context.WithCancelCause(ctx)
 	r.timer = time.AfterFunc(callSilence, func() { r.cancel(errSilent) })
+	defer c.watch(r, base, route)()
 	err := c.roundTrip(r, route.Method, base+target, header, &body)
 	if err != nil {
 		r.Close()
@@ -166,6 +170,7 @@ func (c *Client) roundTrip(r *response, method, target string, header http.Heade
 	r.body = reply.Body
 	media := reply.Header.Get("Content-Type")
 	if reply.StatusCode/100 == 2 && !strings.HasPrefix(media, "text/html") {
+		c.lastResponse.Store(new(time.Now()))
 		return nil
 	}
 	data, _ := io.ReadAll(io.LimitReader(r, 4<<20))

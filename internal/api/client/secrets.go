@@ -36,3 +36,9 @@ func (c *Client) EnvironmentKey(ctx context.Context) ([]byte, error) {
 	out, err := call(ctx, c, api.GetEnvironmentKey, api.None{})
 	return out.PublicKey, err
 }
+
+// AllSecrets implements [ops.Secrets].
+func (c *Client) AllSecrets(ctx context.Context) ([]submit.Secret, error) {
+	out, err := call(ctx, c, api.ListAllSecrets, api.None{})
+	return out.Secrets, err
+}

@@ -202,6 +202,9 @@ func (c *Client) submitBatch(ctx context.Context, specs []task.Spec) ([]ops.Ref,
 
 func (c *Client) submitSpecs(ctx context.Context, key string, specs []task.Spec) ([]ops.Ref, error) {
 	in := api.Submission[api.Specs]{Key: key, Body: api.Specs{Specs: specs}}
+	if !slices.ContainsFunc(specs, func(s task.Spec) bool { return !keyExpires(s) }) {
+		in.Key = "" // The request is not repeated after a lost response, so it needs no receipt.
+	}
 	return c.submit(ctx, cmp.Or(specs[0].Key, key), slices.ContainsFunc(specs, keyExpires), func(ctx context.Context, base string) ([]ops.Ref, error) {
 		out, err := callOnce(ctx, c, base, api.SubmitSpecs, in)
 		return out.Tasks, err

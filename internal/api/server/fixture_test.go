@@ -32,6 +32,10 @@ func TestMain(m *testing.M) {
 		must(io.WriteString(must(net.Dial("unixgram", os.Getenv("MW_REPORT"))), os.Args[2]))
 		return
 	}
+	if len(os.Args) == 3 && os.Args[1] == "serve" { // An API server on an inherited socket.
+		cfg := Config{Coordinator: testQueue{addr: os.Args[2]}.Coordinator(), Listener: must(net.FileListener(os.NewFile(3, "api")))}
+		panic(must(New(cfg)).Run(context.Background()))
+	}
 	testenv.Reset()
 	m.Run()
 }

@@ -63,6 +63,18 @@ func (s *Server) routeCluster() {
 	handle(s, api.SetOwnerLimits, func(c *call, ctx context.Context, in api.Named[owners.Limits]) (api.None, error) {
 		return acknowledge(c.queue.SetOwnerLimits(ctx, in.Name, in.Body))
 	})
+	handleStream(s, api.RemoveOwner, func(c *call, ctx context.Context, in api.Name, _ func(api.None) error) (ops.OwnerRemoval, error) {
+		if err := c.catchUp(ctx); err != nil {
+			return ops.OwnerRemoval{}, err
+		}
+		return c.queue.RemoveOwner(ctx, in.Name)
+	})
+	handle(s, api.GetAuthority, func(c *call, _ context.Context, _ api.None) (a api.Authority, _ error) {
+		if c.cfg.CA != nil {
+			a.CA = string(c.cfg.CA())
+		}
+		return a, nil
+	})
 	handle(s, api.ListAudit, func(c *call, ctx context.Context, in api.AuditQuery) (api.AuditEntries, error) {
 		q := audit.Query{User: in.User, Task: in.Task, Limit: in.Limit}
 		if in.Since != 0 {

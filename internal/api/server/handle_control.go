@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -38,13 +39,20 @@ func (s *Server) routeControl() {
 	})
 }
 
-// ownTargets removes the tasks of other owners from the targets of a bulk operation.
+// ownTargets removes the tasks of other owners from the targets of a bulk operation. It fails if a filter
+// has matched only such tasks.
 func (c *call) ownTargets(ctx context.Context, t api.Targets, send func(api.TaskReport) error) (ops.Targets, error) {
+	var denied error
 	ids, err := c.ownTasks(ctx, t.IDs, func(id task.ID, err error) {
 		if !t.Matched {
 			_ = send(api.TaskReport{ID: id, Error: api.NewProblem(err)}) // A failed write cancels ctx.
+		} else if errors.Is(err, api.ErrForbidden) {
+			denied = err
 		}
 	})
+	if err == nil && len(ids) == 0 {
+		err = denied
+	}
 	ids = slices.DeleteFunc(ids, func(id task.ID) bool {
 		err := c.permitsTask(ctx, id)
 		if err != nil {
@@ -62,9 +70,17 @@ func (c *call) controlTasks(ctx context.Context, in api.Body[api.ControlRequest]
 	}
 	ctx, cancel := withWait(ctx, in.Body.Wait)
 	defer cancel()
-	return acknowledge(c.queue.Control(ctx, in.Body.Action, targets, func(id task.ID, err error) {
-		_ = send(api.TaskReport{ID: id, Error: api.NewProblem(err)}) // A failed write cancels ctx.
-	}))
+	return acknowledge(c.queue.Control(ctx, in.Body.Action, targets, c.reporter(send)))
+}
+
+// reporter returns the function that streams the reports of a bulk operation. Once the client is gone, it does not
+// encode the remaining errors, of which there can be millions.
+func (c *call) reporter(send func(api.TaskReport) error) func(task.ID, error) {
+	return func(id task.ID, err error) {
+		if context.Cause(c.r.Context()) != context.Canceled {
+			_ = send(api.TaskReport{ID: id, Error: api.NewProblem(err)}) // A failed write cancels the context.
+		}
+	}
 }
 
 // withWait limits how long a request waits for the active master. 0 means no limit.

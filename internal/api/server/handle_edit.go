@@ -5,7 +5,6 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/task"
 )
 
 func (s *Server) routeEdit() {
@@ -25,8 +24,6 @@ func (s *Server) routeEdit() {
 		}
 		ctx, cancel := withWait(ctx, in.Body.Wait)
 		defer cancel()
-		return acknowledge(c.queue.Edit(ctx, targets, in.Body.Edit, func(id task.ID, err error) {
-			_ = send(api.TaskReport{ID: id, Error: api.NewProblem(err)}) // A failed write cancels ctx.
-		}))
+		return acknowledge(c.queue.Edit(ctx, targets, in.Body.Edit, c.reporter(send)))
 	})
 }

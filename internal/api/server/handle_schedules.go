@@ -137,6 +137,9 @@ func (c *call) putSchedule(ctx context.Context, in api.Named[api.ScheduleRequest
 	}
 	c.puttingSchedule.Lock() // Concurrent requests must not exceed the limit together.
 	defer c.puttingSchedule.Unlock()
+	if err := c.checkScheduleOwner(ctx, in.Name); err != nil { // The name may have been taken while the body arrived.
+		return out, err
+	}
 	if err := c.checkScheduleCount(ctx, in.Name); err != nil {
 		return out, err
 	}

@@ -11,6 +11,10 @@ func (s *Server) routeSecrets() {
 		secrets, err := c.queue.Secrets(ctx)
 		return api.Secrets{Secrets: secrets}, err
 	})
+	handle(s, api.ListAllSecrets, func(c *call, ctx context.Context, _ api.None) (api.Secrets, error) {
+		secrets, err := c.queue.AllSecrets(ctx)
+		return api.Secrets{Secrets: secrets}, err
+	})
 	handle(s, api.GetEnvironmentKey, func(c *call, ctx context.Context, _ api.None) (api.EnvironmentKey, error) {
 		key, err := c.queue.EnvironmentKey(ctx)
 		return api.EnvironmentKey{PublicKey: key}, err

@@ -100,7 +100,8 @@ func (c *call) resolveDependencies(ctx context.Context, deps []ops.Dependency) (
 	if err := c.catchUp(ctx); err != nil {
 		return nil, err
 	}
-	return c.queue.ResolveDependencies(ctx, deps)
+	after, err := c.queue.ResolveDependencies(ctx, deps)
+	return after, cmp.Or(err, c.reserve(int64(len(after))*costPerDependency)) // A name can stand for many tasks.
 }
 
 func checkBatch(n int) error {
@@ -114,6 +115,9 @@ func (c *call) submitSpecs(ctx context.Context, key string, specs []task.Spec) (
 	if err := checkBatch(len(specs)); err != nil {
 		return api.Submitted{}, err
 	}
+	if err := c.reserveKeys(key, len(specs)); err != nil {
+		return api.Submitted{}, err
+	}
 	first := slices.IndexFunc(specs, func(s task.Spec) bool { return s.Key == "" })
 	for i := range specs {
 		if err := c.admitSpec(ctx, &specs[i]); err != nil {
@@ -125,21 +129,37 @@ func (c *call) submitSpecs(ctx context.Context, key string, specs []task.Spec) (
 			specs[i].Key = key + "/" + strconv.Itoa(i)
 		}
 	}
-	if len(specs) > 1 {
-		return c.submitted(c.queue.SubmitMany(ctx, specs))
+	needsReceipt := slices.ContainsFunc(specs, keyExpires)
+	return c.submitted(once(ctx, c, needsReceipt, func(ctx context.Context, refs *[]ops.Ref) (effect, error) {
+		// Tasks with keys are created in order, so an earlier request has created a prefix.
+		earlier := slices.DeleteFunc(*refs, func(r ops.Ref) bool { return !isCreated(r) })
+		rest, err := c.createTasks(ctx, specs[len(earlier):])
+		*refs = append(earlier, rest...)
+		return effectIf(slices.ContainsFunc(*refs, isCreated), resumableEffect), err
+	}))
+}
+
+func (c *call) createTasks(ctx context.Context, specs []task.Spec) ([]ops.Ref, error) {
+	if len(specs) != 1 {
+		return c.queue.SubmitMany(ctx, specs)
 	}
 	ref, err := c.queue.Submit(ctx, specs[0])
-	return c.submitted([]ops.Ref{ref}, err)
+	return []ops.Ref{ref}, err
 }
+
+func isCreated(r ops.Ref) bool { return r.ID != "" }
 
 // submitted builds the response to a submission. The status is 200 if nothing new was created.
 func (c *call) submitted(refs []ops.Ref, err error) (api.Submitted, error) {
 	if err != nil {
 		p := api.NewProblem(err)
-		if slices.ContainsFunc(refs, func(r ops.Ref) bool { return r.ID != "" }) {
+		if slices.ContainsFunc(refs, isCreated) {
 			p.Created = refs
 		}
 		return api.Submitted{}, p
+	}
+	for i := range refs {
+		refs[i].Joined = refs[i].Joined || c.replayed
 	}
 	if !slices.ContainsFunc(refs, func(r ops.Ref) bool { return !r.Joined }) {
 		c.status = http.StatusOK
@@ -159,13 +179,18 @@ func (c *call) submitArray(ctx context.Context, key string, spec task.Spec, elem
 		return api.Selection{}, err
 	}
 	spec.Key = cmp.Or(spec.Key, key)
-	created, err := c.queue.SubmitArray(ctx, spec, elements)
+	created, err := once(ctx, c, keyExpires(spec), func(ctx context.Context, out *api.Selection) (effect, error) {
+		s, err := c.queue.SubmitArray(ctx, spec, elements)
+		*out = api.NewSelection(s)
+		return effectIf(isCreated(s.Ref), finalEffect), err
+	})
+	created.Joined = created.Joined || c.replayed
 	_, err = c.submitted([]ops.Ref{created.Ref}, err)
-	return api.NewSelection(created), err
+	return created, err
 }
 
 func (c *call) submitGroup(ctx context.Context, key string, members []submit.Member) (api.Submitted, error) {
-	if err := checkBatch(len(members)); err != nil {
+	if err := cmp.Or(checkBatch(len(members)), c.reserveKeys(key, len(members))); err != nil {
 		return api.Submitted{}, err
 	}
 	for i, m := range members {
@@ -173,5 +198,9 @@ func (c *call) submitGroup(ctx context.Context, key string, members []submit.Mem
 			return api.Submitted{}, fmt.Errorf("%.80s: %w", m.Name, err)
 		}
 	}
-	return c.submitted(c.queue.SubmitTogether(ctx, key, members))
+	needsReceipt := slices.ContainsFunc(members, func(m submit.Member) bool { return keyExpires(m.Spec) })
+	return c.submitted(once(ctx, c, needsReceipt, func(ctx context.Context, refs *[]ops.Ref) (_ effect, err error) {
+		*refs, err = c.queue.SubmitTogether(ctx, key, members)
+		return effectIf(slices.ContainsFunc(*refs, isCreated), finalEffect), err
+	}))
 }

@@ -77,7 +77,15 @@ func (c *call) submitWorkflow(ctx context.Context, in api.Submission[task.Spec])
 		return ops.WorkflowRef{}, err
 	}
 	spec.Key = cmp.Or(spec.Key, in.Key)
-	created, err := c.queue.SubmitWorkflow(ctx, spec)
+	if err := c.reserveKeys(spec.Key, len(spec.Workflow.Plan)); err != nil {
+		return ops.WorkflowRef{}, err
+	}
+	needsReceipt := keyExpires(spec) || slices.ContainsFunc(spec.Workflow.Plan, func(s task.Step) bool { return keyExpires(s.Spec) })
+	created, err := once(ctx, c, needsReceipt, func(ctx context.Context, out *ops.WorkflowRef) (_ effect, err error) {
+		*out, err = c.queue.SubmitWorkflow(ctx, spec)
+		return effectIf(isCreated(out.Ref), finalEffect), err
+	})
+	created.Joined = created.Joined || c.replayed
 	_, err = c.submitted([]ops.Ref{created.Ref}, err)
 	return created, err
 }

@@ -56,7 +56,7 @@ func (c *call) admitFields(ctx context.Context, spec *task.Spec) error {
 			return invalidf("the field %q of a spec cannot be set through the API", rule.Name)
 		}
 	}
-	if err := cmp.Or(admitInputs(ctx, *spec), c.verifyParent(ctx, spec), c.permitsDebounce(ctx, *spec)); err != nil {
+	if err := cmp.Or(checkPayloadSize(spec.Payload), admitInputs(ctx, *spec), c.verifyParent(ctx, spec), c.permitsDebounce(ctx, *spec)); err != nil {
 		return err
 	}
 	c.pinHookQueue(spec)

@@ -2,19 +2,21 @@ package server
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"reflect"
-	"slices"
+	"runtime"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/data/blobstore"
 )
 
 const (
@@ -28,6 +30,12 @@ const (
 	// These are the estimated costs of a decoded body, in bytes of memory. A short text such as
 	// "[{},{},…]" decodes to a very large value, so the body's size alone is not a limit.
 	costPerByte, costPerValue, costPerObject = 3, 48, 1024
+
+	// These are the costs of what a submit copies into each of its tasks.
+	costPerDependency, costPerKeyByte = 256, 8
+
+	// smallBody is the size up to which a body is harmless whatever its type.
+	smallBody = 4 << 10
 
 	// costPerWait is the estimated memory for one more task in a wait request.
 	costPerWait = 4 << 10
@@ -46,8 +54,11 @@ func (c *call) readBody(to any, limit int64) error {
 	if !utf8.Valid(data) {
 		return invalidf("the body is not valid UTF-8")
 	}
-	if err := c.reserve(structureCost(data)); err != nil {
+	if err := c.reserve(bodyCost(reflect.TypeOf(to).Elem(), data)); err != nil {
 		return err
+	}
+	if c.idempotencyKey() != "" {
+		c.bodyDigest = sha256.Sum256(data)
 	}
 	if err := api.DecodeStrict(data, to); err != nil {
 		return invalidf("invalid body: %s", decodeErrorText(err))
@@ -65,14 +76,16 @@ func (c *call) readAll(limit int64) (data []byte, err error) {
 	deadlines := http.NewResponseController(c.w)
 	for {
 		if len(data) == cap(data) {
-			grow := max(cap(data), 4096)
+			grow := min(max(cap(data), 4096), int(limit)+1-len(data))
 			if left := int(c.r.ContentLength) - len(data); left >= 0 {
-				grow = min(grow, left+1)
+				if grow = min(grow, left+1); len(data) >= api.DefaultMaxBody {
+					grow = left + 1 // Further doubling would leave as much garbage as the body is long.
+				}
 			}
 			if err := c.reserve(int64(grow) * costPerByte); err != nil {
 				return nil, err
 			}
-			data = slices.Grow(data, grow)
+			data = append(make([]byte, 0, len(data)+grow), data...)
 		}
 		_ = deadlines.SetReadDeadline(time.Now().Add(bodyTimeout)) // It fails only for test recorders.
 		n, err := c.r.Body.Read(data[len(data):cap(data)])
@@ -92,12 +105,44 @@ func (c *call) readAll(limit int64) (data []byte, err error) {
 func (c *call) reserve(n int64) error {
 	switch {
 	case c.reserved+n > bodyBudget:
-		return fmt.Errorf("%w: the body has too many values; split the request", coordinator.ErrTooLarge)
+		return fmt.Errorf("%w: the body has too many values, or a text that is too long; split the request", coordinator.ErrTooLarge)
 	case !c.bodies.tryAcquire(c.caller.Owner, n):
 		return api.ErrOverloaded
 	}
 	c.reserved += n
 	return nil
+}
+
+// reserveKeys reserves the memory for the keys that n tasks derive from a request's idempotency key.
+func (c *call) reserveKeys(key string, n int) error {
+	return c.reserve(int64(len(key)) * int64(n) * costPerKeyByte)
+}
+
+// checkPayloadSize rejects an argument that cannot be stored, before a submit makes several copies of it.
+func checkPayloadSize(payload json.RawMessage) error {
+	var compact bytes.Buffer
+	if len(payload) <= blobstore.MaxValue || json.Compact(&compact, payload) != nil || compact.Len() <= blobstore.MaxValue {
+		return nil
+	}
+	return fmt.Errorf("%w: the arguments take %d bytes, but at most %d are allowed: pass them in an input file",
+		coordinator.ErrTooLarge, compact.Len(), blobstore.MaxValue)
+}
+
+// collectIfLarge frees the garbage of a large request. The collector would otherwise let the heap grow to twice
+// the budget.
+func (c *call) collectIfLarge() {
+	if c.reserved > bodyBudget/4 {
+		runtime.GC()
+	}
+}
+
+// bodyCost estimates the memory for the values of a body of the given type.
+func bodyCost(t reflect.Type, data []byte) int64 {
+	cost := structureCost(data)
+	if len(data) <= smallBody || cost > bodyBudget {
+		return cost
+	}
+	return max(cost, api.DecodingCost(t, data))
 }
 
 // structureCost estimates the memory for the objects and list items of a JSON text.

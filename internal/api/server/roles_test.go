@@ -89,6 +89,7 @@ var samples = map[string]sample{
 	"readElementFiles":     {query: "contents=true"},
 	"createDownloadTicket": {body: `{"url":"/v1/tasks/ID/result"}`},
 	"createToken":          {body: `{"name":"carol","role":"user"}`},
+	"removeOwner":          {name: "nobody"},
 	"revokeToken":          {name: "dave", before: `POST /v1/tokens {"name":"dave","role":"user"}`},
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -41,6 +42,9 @@ type call struct {
 
 	ownParent task.ID // the last parent that [call.verifyParent] has accepted
 
+	bodyDigest [sha256.Size]byte // set if the request has an idempotency key
+	replayed   bool              // see [once]
+
 	responseCost     int64 // the estimated memory of the response
 	responseReserved int64 // the request's share of the response budget
 
@@ -48,8 +52,17 @@ type call struct {
 	parked *parkedWriter // nil unless the request has been parked
 }
 
+// These are the handlers of an [api.Call] and an [api.Stream].
+type (
+	callHandler[In, Out any]         = func(*call, context.Context, In) (Out, error)
+	streamHandler[In, Item, End any] = func(c *call, ctx context.Context, in In, send func(Item) error) (End, error)
+)
+
 // handle registers a route that responds with one JSON document.
-func handle[In, Out any](s *Server, route api.Call[In, Out], serve func(*call, context.Context, In) (Out, error)) {
+func handle[In, Out any](s *Server, route api.Call[In, Out], serve callHandler[In, Out]) {
+	if route.Receipt {
+		serve = callOnce(serve)
+	}
 	op := api.Operation{Route: api.Route(route), Response: reflect.TypeFor[Out]()}
 	register(s, op, func(ctx context.Context, c *call, in In) error {
 		timeout := callTimeout
@@ -79,7 +92,10 @@ func handle[In, Out any](s *Server, route api.Call[In, Out], serve func(*call, c
 
 // handleStream registers a route that responds with a stream of frames. The send function is safe
 // for concurrent use.
-func handleStream[In, Item, End any](s *Server, route api.Stream[In, Item, End], serve func(c *call, ctx context.Context, in In, send func(Item) error) (End, error)) {
+func handleStream[In, Item, End any](s *Server, route api.Stream[In, Item, End], serve streamHandler[In, Item, End]) {
+	if route.Receipt {
+		serve = streamOnce(serve)
+	}
 	op := api.Operation{Route: api.Route(route), Response: reflect.TypeFor[End](), Item: reflect.TypeFor[Item]()}
 	register(s, op, func(ctx context.Context, c *call, in In) error {
 		out := newLiveWriter(c.w, api.MediaStream, "\n")
@@ -152,6 +168,7 @@ func (c *call) withCaller(ctx context.Context) context.Context {
 
 // release returns the request's shares of the server's budgets.
 func (c *call) release() {
+	c.collectIfLarge()
 	c.requests.release(c.caller.Owner, 1)
 	c.bodies.release(c.caller.Owner, c.reserved)
 	c.responses.release(c.caller.Owner, c.responseReserved)
@@ -214,6 +231,7 @@ func (c *call) admit(ctx context.Context, route api.Route, in any) error {
 		return err
 	}
 	if body := api.BodyOf(in); body != nil {
+		defer c.collectIfLarge()
 		return c.readBody(body, cmp.Or(route.MaxBody, api.DefaultMaxBody))
 	}
 	return nil
@@ -234,6 +252,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer s.recoverPanic(w, r)
 	w = deadlineWriter{w, s.cfg.writeTimeout}
 	setCommonHeaders(w.Header())
+	if s.serveProbe(w, r) {
+		return
+	}
 	defer s.active.Add(-1)
 	if s.active.Add(1) > int64(s.cfg.MaxRequests) {
 		w.Header().Set("Connection", "close")

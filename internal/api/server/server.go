@@ -29,9 +29,11 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/ops/dashboard"
 	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/store/receipts"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/submit"
 	"github.com/rs/zerolog"
+	"golang.org/x/sync/singleflight"
 )
 
 // Config configures a [Server]. The zero value of an optional field selects its default.
@@ -100,6 +102,9 @@ type Server struct {
 	fresh       sync.Map // the connections that have not sent a request yet
 	parking     parkingLot
 
+	receipts  receipts.Store
+	readiness singleflight.Group
+
 	puttingSchedule sync.Mutex
 }
 
@@ -128,6 +133,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	s.remoteWorkers = remote.NewService(sessions, client.Blobs(), cfg.Coordinator.Servers, cfg.SpoolDir, cfg.Log)
 	s.dashboard = dashboard.New(s.queue, sessions)
+	s.receipts = receipts.Store{Sessions: sessions, Patience: receiptPatience}
 	s.mux.HandleFunc("/", s.notFound)
 	s.mux.HandleFunc("GET "+api.OpenAPIPath, s.serveOpenAPI())
 	s.routeSubmit()
@@ -185,6 +191,7 @@ func (s *Server) Run(ctx context.Context) error {
 		ErrorLog:          stdlog.New(debugWriter{s.cfg.Log}, "", 0),
 		ConnState: func(conn net.Conn, state http.ConnState) {
 			recheck.Do(func() { // An unused API needs no timers.
+				wg.Go(func() { s.expireReceipts(requests) })
 				wg.Go(func() { s.recheckTokens(requests) })
 				wg.Go(func() { s.parking.sweepRegularly(requests) })
 			})

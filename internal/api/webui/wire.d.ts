@@ -12,6 +12,10 @@ export interface AuditEntries {
   "entries": Array<AuditEntry> | null;
 }
 
+export interface Authority {
+  "ca": string;
+}
+
 export interface ControlRequest {
   "action": "cancel" | "hold" | "release" | "remove";
   "changes"?: RetriesChanges;
@@ -330,7 +334,7 @@ export interface Pinned {
 
 export interface Problem {
   "causes"?: Array<string>;
-  "code": "already_retried" | "bad_range" | "collection_suspended" | "content_changed" | "elements_gone" | "files_conflict" | "files_incomplete" | "finished" | "forbidden" | "full" | "gone" | "has_dependents" | "hash_mismatch" | "host_not_allowed" | "internal" | "invalid" | "key_used" | "lease_expired" | "method_not_allowed" | "no_attempt" | "no_blob" | "no_delivery" | "no_elements" | "no_file" | "no_files" | "no_limit" | "no_progress" | "no_queue" | "no_records" | "no_route" | "no_schedule" | "no_secret" | "no_store" | "no_task" | "no_token" | "no_worker" | "not_a_workflow" | "not_an_array" | "not_finished" | "not_ready" | "not_retryable" | "not_running" | "not_started" | "over_budget" | "overloaded" | "partial_output" | "precondition_failed" | "rejected" | "signal_refused" | "started" | "still_running" | "store_denied" | "store_full" | "store_refused" | "store_unavailable" | "succeeded" | "token_exists" | "too_large" | "too_many" | "unauthenticated" | "unavailable" | "unconfirmed" | "unknown_outcome" | "unsupported" | "worker_unreachable" | "would_skip";
+  "code": "already_retried" | "bad_range" | "collection_suspended" | "content_changed" | "elements_gone" | "files_conflict" | "files_incomplete" | "finished" | "forbidden" | "full" | "gone" | "has_dependents" | "hash_mismatch" | "host_not_allowed" | "internal" | "invalid" | "key_used" | "lease_expired" | "method_not_allowed" | "no_attempt" | "no_blob" | "no_delivery" | "no_elements" | "no_file" | "no_files" | "no_limit" | "no_progress" | "no_queue" | "no_records" | "no_route" | "no_schedule" | "no_secret" | "no_store" | "no_task" | "no_token" | "no_worker" | "not_a_workflow" | "not_an_array" | "not_finished" | "not_ready" | "not_retryable" | "not_running" | "not_started" | "over_budget" | "overloaded" | "partial_output" | "precondition_failed" | "rejected" | "signal_refused" | "started" | "still_running" | "store_denied" | "store_full" | "store_refused" | "store_unavailable" | "succeeded" | "token_exists" | "too_large" | "too_many" | "unauthenticated" | "unavailable" | "unconfirmed" | "unknown_outcome" | "unresolved" | "unsupported" | "worker_unreachable" | "would_skip";
   "created"?: Array<OpsRef>;
   "detail": string;
   "full"?: SubmitFullError;
@@ -1177,6 +1181,14 @@ export interface OpsOverview {
   "workers": Array<OpsWorker> | null;
 }
 
+export interface OpsOwnerRemoval {
+  "running": number;
+  "schedules": number;
+  "secrets": number;
+  "tasks": number;
+  "tokens": number;
+}
+
 export interface OpsQueueInfo {
   "assigned": number;
   "effective_weight": number;
@@ -1726,6 +1738,7 @@ export type Get<Path> =
   Path extends `cluster/timeline` ? DashboardTimeline :
   Path extends `cluster/masters` ? OpsMasters :
   Path extends `cluster/metrics` ? DashboardMetrics :
+  Path extends `cluster/secrets` ? Secrets :
   Path extends `cluster/servers` ? Servers :
   Path extends `cluster/workers` ? DashboardWorkerPage :
   Path extends `environment-key` ? EnvironmentKey :
@@ -1741,6 +1754,7 @@ export type Get<Path> =
   Path extends `tasks/${string}/graph` ? DashboardWorkflowGraph :
   Path extends `tasks/${string}/steps` ? Steps :
   Path extends `schedules/${string}` ? OpsSchedule :
+  Path extends `authority` ? Authority :
   Path extends `schedules` ? Schedules :
   Path extends `cluster` ? OpsSummary :
   Path extends `secrets` ? Secrets :

@@ -4,6 +4,7 @@
 package payloadlist
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -14,19 +15,25 @@ const Capability = "payload_list"
 
 // Pack returns an array's payload, and the values of its elements.
 func Pack(arguments []json.RawMessage) (payload json.RawMessage, values []json.RawMessage, err error) {
-	payload = append(payload, '[')
+	size := len("[]")
+	for _, argument := range arguments {
+		size += len(argument) + len(",")
+	}
+	list := bytes.NewBuffer(append(make([]byte, 0, size), '[')) // The list can take 64 MiB, so avoid copies.
+	encoder := json.NewEncoder(list)
+	values = make([]json.RawMessage, len(arguments))
 	for i, argument := range arguments {
-		data, err := json.Marshal(argument) // Encoding the result again does not change its length.
-		if err != nil {
+		if i > 0 {
+			list.WriteByte(',')
+		}
+		start := list.Len()
+		if err := encoder.Encode(argument); err != nil { // Encoding the result again does not change its length.
 			return nil, nil, fmt.Errorf("value %d: %w", i+1, err)
 		}
-		if i > 0 {
-			payload = append(payload, ',')
-		}
-		values = append(values, fmt.Appendf(nil, "[%d,%d]", len(payload), len(payload)+len(data)))
-		payload = append(payload, data...)
+		list.Truncate(list.Len() - len("\n"))
+		values[i] = fmt.Appendf(nil, "[%d,%d]", start, list.Len())
 	}
-	return append(payload, ']'), values, nil
+	return append(list.Bytes(), ']'), values, nil
 }
 
 // Select returns a copy of the argument that an element's value refers to.

@@ -15,6 +15,10 @@ AuditEntries = TypedDict("AuditEntries", {
     "entries": 'list[AuditEntry] | None',
 })
 
+Authority = TypedDict("Authority", {
+    "ca": 'str',
+})
+
 ControlRequest = TypedDict("ControlRequest", {
     "action": 'Literal["cancel", "hold", "release", "remove"]',
     "changes": NotRequired['RetriesChanges'],
@@ -333,7 +337,7 @@ Pinned = TypedDict("Pinned", {
 
 Problem = TypedDict("Problem", {
     "causes": NotRequired['list[str]'],
-    "code": 'Literal["already_retried", "bad_range", "collection_suspended", "content_changed", "elements_gone", "files_conflict", "files_incomplete", "finished", "forbidden", "full", "gone", "has_dependents", "hash_mismatch", "host_not_allowed", "internal", "invalid", "key_used", "lease_expired", "method_not_allowed", "no_attempt", "no_blob", "no_delivery", "no_elements", "no_file", "no_files", "no_limit", "no_progress", "no_queue", "no_records", "no_route", "no_schedule", "no_secret", "no_store", "no_task", "no_token", "no_worker", "not_a_workflow", "not_an_array", "not_finished", "not_ready", "not_retryable", "not_running", "not_started", "over_budget", "overloaded", "partial_output", "precondition_failed", "rejected", "signal_refused", "started", "still_running", "store_denied", "store_full", "store_refused", "store_unavailable", "succeeded", "token_exists", "too_large", "too_many", "unauthenticated", "unavailable", "unconfirmed", "unknown_outcome", "unsupported", "worker_unreachable", "would_skip"]',
+    "code": 'Literal["already_retried", "bad_range", "collection_suspended", "content_changed", "elements_gone", "files_conflict", "files_incomplete", "finished", "forbidden", "full", "gone", "has_dependents", "hash_mismatch", "host_not_allowed", "internal", "invalid", "key_used", "lease_expired", "method_not_allowed", "no_attempt", "no_blob", "no_delivery", "no_elements", "no_file", "no_files", "no_limit", "no_progress", "no_queue", "no_records", "no_route", "no_schedule", "no_secret", "no_store", "no_task", "no_token", "no_worker", "not_a_workflow", "not_an_array", "not_finished", "not_ready", "not_retryable", "not_running", "not_started", "over_budget", "overloaded", "partial_output", "precondition_failed", "rejected", "signal_refused", "started", "still_running", "store_denied", "store_full", "store_refused", "store_unavailable", "succeeded", "token_exists", "too_large", "too_many", "unauthenticated", "unavailable", "unconfirmed", "unknown_outcome", "unresolved", "unsupported", "worker_unreachable", "would_skip"]',
     "created": NotRequired['list[OpsRef]'],
     "detail": 'str',
     "full": NotRequired['SubmitFullError'],
@@ -1178,6 +1182,14 @@ OpsOverview = TypedDict("OpsOverview", {
     "tasks": 'list[OpsTask] | None',
     "unread": 'int',
     "workers": 'list[OpsWorker] | None',
+})
+
+OpsOwnerRemoval = TypedDict("OpsOwnerRemoval", {
+    "running": 'int',
+    "schedules": 'int',
+    "secrets": 'int',
+    "tasks": 'int',
+    "tokens": 'int',
 })
 
 OpsQueueInfo = TypedDict("OpsQueueInfo", {

@@ -2,10 +2,12 @@ package clustercmd
 
 import (
 	"cmp"
+	"fmt"
 	"strconv"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/record/owners"
 	"github.com/mwqueue/mw/task"
@@ -20,7 +22,7 @@ func OwnerCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "owner",
 		Usage:     "show each owner's usage, and manage per-owner limits",
-		UsageText: "mw owner [ls]\n   mw owner set NAME|--default [--max-running N] [--max-waiting N]\n   mw owner reset NAME|--default",
+		UsageText: "mw owner [ls]\n   mw owner set NAME|--default [--max-running N] [--max-waiting N]\n   mw owner reset NAME|--default\n   mw owner rm NAME",
 		Description: `A task belongs to the user who submitted it. Within a queue, a free slot goes to
 the owner with the least recent usage (fair share).
 
@@ -57,6 +59,17 @@ Examples:
 				Description: "Removes the owner's own limits, so that the default limits apply. It then lists\nall owners.",
 				Flags:       append([]cli.Flag{defaultFlag()}, cmdline.GlobalFlags()...),
 				Action:      func(c *cli.Context) error { return changeOwner(c, owners.Limits{}) },
+			},
+			{
+				Name: "rm", Usage: "remove an owner's tokens, schedules, secrets and waiting tasks", UsageText: "mw owner rm [flags] NAME",
+				Description: `Revokes the owner's tokens, deletes the owner's schedules and private secrets,
+and cancels the waiting and held tasks and the unfinished job arrays. Other
+running tasks continue, and finished tasks stay in the history. The exit code is
+1 if there was nothing to remove.
+
+It requires an admin token, or an access file with the role master or server.`,
+				Flags:  cmdline.ServiceFlags(),
+				Action: removeOwner,
 			},
 		},
 		Action: connect.ListAction(printOwners),
@@ -98,6 +111,28 @@ func changeOwner(c *cli.Context, l owners.Limits) error {
 			return err
 		}
 		return printOwners(c, client)
+	})
+}
+
+func removeOwner(c *cli.Context) error {
+	name := c.Args().First()
+	if c.NArg() != 1 {
+		return cmdline.Usagef(c, "rm needs one owner")
+	}
+	return connect.WithClient(c, func(client ops.Queue) error {
+		r, err := client.RemoveOwner(c.Context, name)
+		if err != nil {
+			return err
+		}
+		if r.Running > 0 {
+			console.Notef(`tasks still running: %d; "mw cancel --user %s" stops them`, r.Running, name)
+		}
+		if r.Tokens+r.Schedules+r.Secrets+r.Tasks == 0 {
+			return &cmdline.Failure{Err: fmt.Errorf("%s has no tokens, schedules, secrets or waiting tasks", name), Code: 1}
+		}
+		_, err = fmt.Fprintf(c.App.Writer, "tokens revoked: %d\nschedules deleted: %d\nsecrets deleted: %d\ntasks cancelled: %d\n",
+			r.Tokens, r.Schedules, r.Secrets, r.Tasks)
+		return err
 	})
 }
 

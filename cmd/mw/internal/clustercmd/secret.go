@@ -47,8 +47,10 @@ Examples:
 			{
 				Name: "ls", Usage: "list the secrets, without their values", UsageText: "mw secret ls [flags]",
 				Description: "This is the same as \"mw secret\" without a subcommand. See \"mw help secret\".",
-				Flags:       cmdline.GlobalFlags(),
-				Action:      connect.ListAction(printSecrets),
+				Flags: append([]cli.Flag{
+					&cli.BoolFlag{Name: "all", Usage: "include every owner's private secrets; with a token, this requires the admin role"},
+				}, cmdline.GlobalFlags()...),
+				Action: connect.ListAction(printSecrets),
 			},
 			{
 				Name: "set", Usage: "create or replace a secret", UsageText: "mw secret set [flags] NAME",
@@ -197,7 +199,11 @@ func removeSecret(c *cli.Context) error {
 }
 
 func printSecrets(c *cli.Context, client ops.Queue) error {
-	secrets, err := client.Secrets(c.Context)
+	list := client.Secrets
+	if c.Bool("all") {
+		list = client.AllSecrets
+	}
+	secrets, err := list(c.Context)
 	if err != nil {
 		return err
 	}

@@ -149,6 +149,10 @@ func OpenAPI(c *cli.Context, l Login) (*client.Client, auth.Token, error) {
 	if cfg.TLS, err = client.TrustConfig(l.CA, os.Getenv(parent.CAVariable)); err != nil {
 		return nil, auth.Token{}, cmdline.Usagef(c, "--tls-ca: %v", err)
 	}
+	var rotation rotationWatch
+	if cfg.TLS != nil {
+		cfg.TLS.VerifyConnection = rotation.inspect
+	}
 	api, err := client.New(cfg)
 	if err != nil {
 		return nil, auth.Token{}, cmdline.Usagef(c, "%v", err)
@@ -159,8 +163,18 @@ func OpenAPI(c *cli.Context, l Login) (*client.Client, auth.Token, error) {
 		return nil, token, err
 	}
 	connected()
+	rotation.updateLogin(c.Context, api, l)
+	c.Context = context.WithValue(c.Context, tokenKey{}, token)
 	c.Context = caller.With(c.Context, caller.Identity{Name: token.Owner})
 	return api, token, nil
+}
+
+type tokenKey struct{}
+
+// Token returns the token with which the command has connected. It is zero for a direct connection.
+func Token(ctx context.Context) auth.Token {
+	token, _ := ctx.Value(tokenKey{}).(auth.Token)
+	return token
 }
 
 // whoAmI makes the first request, with the deadline of --connect-timeout.

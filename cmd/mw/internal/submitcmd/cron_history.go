@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/ops"
@@ -26,7 +27,7 @@ the time from a run's submission to its end.`,
 			}
 			return withSchedule(c, func(client ops.Queue, name string) error {
 				var runs []ops.Task
-				for t, err := range ops.ScheduleRuns(c.Context, client, name) {
+				for t, err := range ops.ScheduleRuns(c.Context, client, name, connect.Token(c.Context).Owner != "") {
 					if err != nil {
 						return err
 					}

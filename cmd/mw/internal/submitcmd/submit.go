@@ -172,7 +172,7 @@ func submitTask(c *cli.Context) error {
 		return err
 	}
 	defer client.Close()
-	if err := cmp.Or(resolveDependencies(c, client, &spec), script.addSingletonDependencies(ctx, client, &spec)); err != nil {
+	if err := cmp.Or(resolveDependencies(c, client, &spec), script.addSingletonDependencies(c.Context, client, &spec)); err != nil {
 		return err
 	}
 	if err := uploadInputs(c, client, &spec, numbers); err != nil {

@@ -16,9 +16,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/ops"
-	identity "github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/jobscript"
@@ -190,7 +190,7 @@ func (s *batchScript) addSingletonDependencies(ctx context.Context, client ops.Q
 		return nil
 	}
 	spec.Singleton = true
-	for t, err := range client.All(ctx, submit.Query{Name: spec.Name, Owner: identity.Scope(ctx), NoControl: true, Brief: true}) {
+	for t, err := range client.All(ctx, submit.Query{Name: spec.Name, Owner: connect.Token(ctx).Owner, NoControl: true, Brief: true}) {
 		if err != nil {
 			return err
 		}

@@ -23,7 +23,7 @@ import (
 
 // StatusCommand returns the "mw status" command.
 func StatusCommand() *cli.Command {
-	sel := selector{singleID: true}
+	sel := selector{singleID: true, anyOwner: true}
 	return &cli.Command{
 		Name:      "status",
 		Usage:     "summarize the cluster, or show a task's details and attempts",
@@ -63,7 +63,7 @@ Examples:
 					return showStatus(c, client, selected, selected.IDs[0])
 				}
 				if cmdline.IsTableOutput(c) && len(selected.IDs) > maxStatuses {
-					return summarize(c, client)
+					return summarize(c, client, selected.owner)
 				}
 				after := false
 				return forEach(c, selected.IDs, func(id task.ID) error {

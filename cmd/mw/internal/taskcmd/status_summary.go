@@ -50,15 +50,12 @@ func newStatusSummary() *statusSummary {
 }
 
 // summarize prints the number of matching tasks in each state, and the most common failures.
-func summarize(c *cli.Context, client ops.Queue) error {
+func summarize(c *cli.Context, client ops.Queue, owner string) error {
 	q, err := parseFilters(c, view.States)
-	if err == nil {
-		err = filterMine(c, &q)
-	}
 	if err != nil {
 		return err
 	}
-	q.NoControl = true
+	q.Owner, q.NoControl = owner, true
 	d := newStatusSummary()
 	for t, err := range client.All(c.Context, q) {
 		if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -30,9 +31,10 @@ type selector struct {
 
 	singleID  bool // accept only one ID
 	needsName bool // fail if no task has the name that --name gives, or the labels of --label
+	anyOwner  bool // match the tasks of all owners if none of the caller's tasks matches
 	distinct  bool // without --state, match each piece of work once; see [ops.Direct.Distinct]
 
-	prompt string // confirmation prompt for many tasks; "" disables it
+	prompt string // confirmation prompt for many tasks; "" if the command only reads
 }
 
 // confirmThreshold is the number of matching tasks above which a command asks for confirmation.
@@ -74,6 +76,7 @@ const filterCategory = "Filters (instead of IDs)"
 // A selection holds the tasks that a command operates on.
 type selection struct {
 	ops.Targets
+	owner string // the owner to which the filters apply; "" means all
 	// retried maps each matching task that was retried to the ID of the new task.
 	retried map[task.ID]task.ID
 }
@@ -130,8 +133,14 @@ func (s selector) open(c *cli.Context) (selection, ops.Queue, error) {
 		return selection{}, nil, err
 	}
 	var selected selection
-	if err = filterMine(c, &q); err == nil {
+	if err = s.filterOwner(c, &q); err == nil {
 		selected, err = match(c.Context, client, q)
+	}
+	if err == nil && s.anyOwner && len(selected.IDs) == 0 && impliesOwner(c, q) {
+		q.Owner = ""
+		if selected, err = match(c.Context, client, q); len(selected.IDs) > 0 {
+			console.Notef("none of your tasks matches; these tasks belong to other owners")
+		}
 	}
 	if err != nil {
 		client.Close()
@@ -140,11 +149,8 @@ func (s selector) open(c *cli.Context) (selection, ops.Queue, error) {
 	if s.distinct && len(q.States) == 0 {
 		selected.IDs, err = client.Distinct(c.Context, q)
 	}
-	if err == nil && s.needsName && q.Name != "" && len(selected.IDs) == 0 {
-		err = checkName(c.Context, client, q.Name)
-	}
-	if err == nil && s.needsName && len(q.Labels) > 0 && len(selected.IDs) == 0 {
-		err = checkLabels(c.Context, client, q.Labels)
+	if err == nil && len(selected.IDs) == 0 {
+		err = s.checkNames(c, client, q)
 	}
 	if err != nil {
 		client.Close()
@@ -163,7 +169,7 @@ func (s selector) open(c *cli.Context) (selection, ops.Queue, error) {
 
 // match returns the tasks that match a query.
 func match(ctx context.Context, client ops.Queue, q submit.Query) (selected selection, err error) {
-	selected = selection{Targets: ops.Targets{Matched: true}, retried: make(map[task.ID]task.ID)}
+	selected = selection{Targets: ops.Targets{Matched: true}, owner: q.Owner, retried: make(map[task.ID]task.ID)}
 	isFinished := func(state string) bool { return !slices.Contains(unfinishedStates, state) }
 	if len(q.States) > 0 && !slices.ContainsFunc(q.States, isFinished) { // Unfinished tasks have no retries to look up.
 		selected.IDs, err = client.Matching(ctx, q)
@@ -181,20 +187,52 @@ func match(ctx context.Context, client ops.Queue, q submit.Query) (selected sele
 	return selected, nil
 }
 
-// checkName returns an error if no task has the given name, so that a typo does not look like success.
-func checkName(ctx context.Context, client ops.Queue, name string) error {
-	for _, err := range client.All(ctx, submit.Query{Name: name, NoControl: true, Brief: true}) {
-		return err
+// checkNames explains a query that has matched nothing. A typo, or the name of another owner's task, must not
+// look like success.
+func (s selector) checkNames(c *cli.Context, client ops.Queue, q submit.Query) error {
+	isScoped := impliesOwner(c, q)
+	check := func(part submit.Query, missing error) error {
+		part.Owner = q.Owner
+		if own, err := firstMatch(c.Context, client, part); own.ID != "" || err != nil {
+			return err
+		}
+		part.Owner = ""
+		switch other, err := firstMatch(c.Context, client, part); {
+		case err != nil:
+			return err
+		case other.ID != "":
+			err = fmt.Errorf("no task of %s matches; %s has another owner", q.Owner, other.ID)
+			if s.changesTasks() && isScoped {
+				return &cmdline.Failure{Err: err, Code: cmdline.ExitDenied}
+			}
+			return cmdline.WithHint(err, "--user NAME selects the owner")
+		case s.needsName:
+			return missing
+		}
+		return nil
 	}
-	return cmdline.WithHint(fmt.Errorf("no task is called %q", name), `"mw ps" lists the tasks and their names`)
+	if !s.needsName && !isScoped {
+		return nil
+	}
+	if q.Name != "" {
+		missing := cmdline.WithHint(fmt.Errorf("no task is called %q", q.Name), `"mw ps" lists the tasks and their names`)
+		if err := check(submit.Query{Name: q.Name}, missing); err != nil {
+			return err
+		}
+	}
+	if len(q.Labels) == 0 {
+		return nil
+	}
+	return check(submit.Query{Labels: q.Labels}, fmt.Errorf("no task has the labels %q", strings.Join(q.Labels, " ")))
 }
 
-// checkLabels is like checkName, for label selectors.
-func checkLabels(ctx context.Context, client ops.Queue, selectors []string) error {
-	for _, err := range client.All(ctx, submit.Query{Labels: selectors, NoControl: true, Brief: true}) {
-		return err
+// firstMatch returns the newest matching task, or the zero Task.
+func firstMatch(ctx context.Context, client ops.Queue, q submit.Query) (ops.Task, error) {
+	q.NoControl, q.Brief = true, true
+	for t, err := range client.All(ctx, q) {
+		return t, err
 	}
-	return fmt.Errorf("no task has the labels %q", strings.Join(selectors, " "))
+	return ops.Task{}, nil
 }
 
 // withRetriesFlag returns the flag that makes a task ID count retries.
@@ -244,6 +282,27 @@ func parseFilters(c *cli.Context, allowed []string) (submit.Query, error) {
 		}
 	}
 	return q, nil
+}
+
+func (s selector) changesTasks() bool { return s.prompt != "" }
+
+// filterOwner is like [filterMine], but also restricts the query to the token's owner where that is implied: a
+// name or a label stands for the caller's own tasks, and a user can change no others.
+func (s selector) filterOwner(c *cli.Context, q *submit.Query) error {
+	token := connect.Token(c.Context)
+	isImplied := token.Role != auth.Viewer && (q.Name != "" || len(q.Labels) > 0) && !c.Bool("all")
+	if s.changesTasks() {
+		isImplied = token.Role == auth.User
+	}
+	if isImplied && q.Owner == "" {
+		q.Owner = token.Owner
+	}
+	return filterMine(c, q)
+}
+
+// impliesOwner reports whether the query's owner comes from the token instead of a flag.
+func impliesOwner(c *cli.Context, q submit.Query) bool {
+	return q.Owner != "" && !c.IsSet("user") && !c.Bool("mine")
 }
 
 // filterMine applies --mine to a query. Call it after connecting, because a token determines the

@@ -1,0 +1,60 @@
+package connect
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/mwqueue/mw/internal/api/client"
+)
+
+// A rotationWatch notices that the cluster's authority has been rotated. The master's certificate then chains
+// to the trusted CA through a cross-signed successor.
+type rotationWatch struct{ seen atomic.Bool }
+
+func isClusterCA(c *x509.Certificate) bool {
+	return strings.HasPrefix(c.Subject.CommonName, "mw authority ")
+}
+
+// inspect is a [tls.Config].VerifyConnection function that accepts every verified connection.
+func (w *rotationWatch) inspect(state tls.ConnectionState) error {
+	for _, chain := range state.VerifiedChains {
+		if len(chain) > 2 && isClusterCA(chain[1]) {
+			w.seen.Store(true)
+		}
+	}
+	return nil
+}
+
+// updateLogin stores the current CA in the login file, so that certificates from before the rotation are no longer
+// trusted. After a failure, the old CA still works, and the next command tries again.
+func (w *rotationWatch) updateLogin(ctx context.Context, api *client.Client, used Login) {
+	if !w.seen.Load() || used.CA == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	current, err := api.Authority(ctx)
+	stored, _ := ReadLogin(LoginPath())
+	if err != nil || current == "" || stored.URL != used.URL || stored.CA != used.CA {
+		return
+	}
+	if stored.CA = otherCAs(stored.CA) + current; stored.CA != used.CA {
+		_ = stored.Save(LoginPath())
+	}
+}
+
+// otherCAs returns the PEM certificates that are not from a cluster's authority.
+func otherCAs(bundle string) string {
+	var others []byte
+	for block, rest := pem.Decode([]byte(bundle)); block != nil; block, rest = pem.Decode(rest) {
+		if c, err := x509.ParseCertificate(block.Bytes); err == nil && !isClusterCA(c) {
+			others = append(others, pem.EncodeToMemory(block)...)
+		}
+	}
+	return string(others)
+}

@@ -1,0 +1,59 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
+)
+
+// fakeMasters is a transport on which the host name determines a master's behavior.
+type fakeMasters struct{ served atomic.Value }
+
+func (m *fakeMasters) RoundTrip(r *http.Request) (*http.Response, error) {
+	w, delay, isCheck := httptest.NewRecorder(), time.Millisecond, strings.HasSuffix(r.URL.Path, api.ReadyPath)
+	switch host := r.URL.Host; {
+	case host == "silent", host == "isolated" && !isCheck:
+		delay = time.Hour
+	case host == "isolated":
+		w.WriteHeader(http.StatusServiceUnavailable)
+	case host == "slow" && !isCheck:
+		delay = 8 * time.Second
+	case host == "old" && isCheck:
+		w.Header().Set("Content-Type", api.MediaProblem)
+		w.WriteHeader(http.StatusNotFound)
+	}
+	if err := ctxtime.Sleep(r.Context(), delay); err != nil {
+		return nil, err
+	}
+	if w.WriteString("{}"); !isCheck {
+		m.served.Store(r.URL.Host)
+	}
+	return w.Result(), nil
+}
+
+func TestClientLeavesOnlySilentMasters(t *testing.T) {
+	for hosts, want := range map[string]string{"silent,silent,good": "good", "isolated,good": "good", "silent,old": "old", "slow,good": "slow"} {
+		for _, route := range []api.Call[api.None, api.None]{{Method: "GET"}, {Method: "POST"}, {Method: "POST", Once: true}} {
+			synctest.Test(t, func(t *testing.T) {
+				masters := new(fakeMasters)
+				c, err := New(Config{URL: "http://" + strings.ReplaceAll(hosts, ",", ",http://"), Transport: masters})
+				if err != nil {
+					t.Fatal(err)
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+				defer cancel()
+				if err := do(ctx, c, route, api.None{}); err != nil || masters.served.Load() != want {
+					t.Errorf("%s, %+v: served by %v, want %s: %v", hosts, route, masters.served.Load(), want, err)
+				}
+			})
+		}
+	}
+}

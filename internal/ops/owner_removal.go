@@ -1,0 +1,109 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// An OwnerRemoval counts what was removed together with an owner.
+type OwnerRemoval struct {
+	Tokens    int `json:"tokens"`    // The number of revoked tokens.
+	Schedules int `json:"schedules"` // The number of deleted schedules.
+	Secrets   int `json:"secrets"`   // The number of deleted private secrets.
+	Tasks     int `json:"tasks"`     // The number of cancelled tasks.
+	Running   int `json:"running"`   // The number of tasks that continue to run.
+}
+
+// RemoveOwner revokes an owner's tokens, deletes the owner's schedules, cancels the waiting tasks and deletes the
+// private secrets. Each step stops a source of work for the later steps. It is safe to repeat after an error.
+func (d Direct) RemoveOwner(ctx context.Context, name string) (r OwnerRemoval, err error) {
+	if err := task.CheckOwner(name); err != nil {
+		return r, InvalidError("owner: " + err.Error())
+	}
+	if name == caller.Scope(ctx) {
+		return r, InvalidError(fmt.Sprintf("your own token belongs to %s; use another administrator's token", name))
+	}
+	for _, step := range []func(context.Context, string, *OwnerRemoval) error{
+		d.revokeTokensOf, d.deleteSchedulesOf, d.cancelWaitingOf, d.deleteSecretsOf,
+	} {
+		if err := step(ctx, name, &r); err != nil {
+			return r, fmt.Errorf("remove the owner %s: %w", name, err)
+		}
+	}
+	return r, d.audit(ctx, nil, "owner rm", name, settingsText(r))
+}
+
+func (d Direct) revokeTokensOf(ctx context.Context, owner string, r *OwnerRemoval) error {
+	log := d.AuditLog()
+	store := auth.Store{Sessions: log.Sessions, Log: log.Log}
+	tokens, err := store.Tokens(ctx)
+	for _, t := range tokens {
+		if t.Owner != owner {
+			continue
+		}
+		if err := store.RevokeToken(ctx, t.Name); err != nil && !errors.Is(err, auth.ErrNoToken) {
+			return err
+		}
+		r.Tokens++
+	}
+	if r.Tokens == 0 {
+		return err
+	}
+	return ctxtime.Sleep(ctx, auth.RecheckInterval*3/2) // Until then, a master may accept the tokens.
+}
+
+func (d Direct) deleteSchedulesOf(ctx context.Context, owner string, r *OwnerRemoval) error {
+	schedules, err := d.Schedules(ctx)
+	for _, s := range schedules {
+		if s.Spec.Owner != owner {
+			continue
+		}
+		if err := d.DeleteSchedule(ctx, s.Name); err != nil && !errors.Is(err, submit.ErrNoSchedule) {
+			return err
+		}
+		r.Schedules++
+	}
+	return err
+}
+
+// cancelWaitingOf also cancels running arrays, which would otherwise start more elements.
+func (d Direct) cancelWaitingOf(ctx context.Context, owner string, r *OwnerRemoval) error {
+	var ids []task.ID
+	states := []string{submit.StateWaiting, submit.StateHeld, submit.StateAssigned, submit.StateRunning}
+	for t, err := range d.Client.All(ctx, submit.Query{Owner: owner, States: states, NoControl: true, Brief: true}) {
+		switch {
+		case err != nil:
+			return err
+		case t.State == submit.StateWaiting, t.State == submit.StateHeld, t.Spec.Array != nil:
+			ids = append(ids, t.ID)
+		default:
+			r.Running++
+		}
+	}
+	var failed error
+	err := d.Control(ctx, Cancel, Targets{IDs: ids, Matched: true}, func(_ task.ID, err error) {
+		if failed = cmp.Or(failed, err); err == nil {
+			r.Tasks++
+		}
+	})
+	return cmp.Or(err, failed)
+}
+
+func (d Direct) deleteSecretsOf(ctx context.Context, owner string, r *OwnerRemoval) error {
+	secrets, err := d.privateSecretsOf(ctx, owner)
+	for _, s := range secrets {
+		if err := d.Client.RemoveSecret(asOwner(ctx, owner), s.Name); err != nil && !errors.Is(err, submit.ErrNoSecret) {
+			return err
+		}
+		r.Secrets++
+	}
+	return err
+}
