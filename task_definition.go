@@ -166,7 +166,8 @@ func (k *Kind[A, R]) Task(c *Client, id string) (*Task[A, R], error) {
 
 // Tasks yields the tasks of this kind that are in one of the given states, newest first. Without
 // states, it yields all tasks of the kind. Finished tasks are included while they are in the
-// history, 30 days by default. An error ends the iteration.
+// history, 30 days by default. A token with the role user lists only its owner's tasks. An error
+// ends the iteration.
 func (k *Kind[A, R]) Tasks(ctx context.Context, c *Client, states ...State) iter.Seq2[*Task[A, R], error] {
 	q := submit.Query{Name: k.name, NoControl: true}
 	for _, s := range states {

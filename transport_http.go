@@ -9,6 +9,7 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/parent"
 	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -72,6 +73,15 @@ func (h httpTransport) read(ctx context.Context, id task.ID) (submit.Task, error
 
 func (h httpTransport) list(ctx context.Context, q submit.Query) iter.Seq2[submit.Task, error] {
 	return func(yield func(submit.Task, error) bool) {
+		token, err := h.api.WhoAmI(ctx)
+		if err != nil {
+			yield(submit.Task{}, err)
+			return
+		}
+		q := q
+		if token.Role == auth.User {
+			q.Owner = token.Owner
+		}
 		for t, err := range h.api.All(ctx, q) {
 			if !yield(fromView(t), err) {
 				return

@@ -12,8 +12,10 @@ import (
 	"github.com/mwqueue/mw"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api/server"
+	"github.com/mwqueue/mw/internal/record/lease"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/local"
+	"github.com/mwqueue/mw/task"
 )
 
 func orPanic[T any](v T, err error) T {
@@ -85,7 +87,7 @@ func (c *apiCluster) expect(want string) func(...any) {
 	}
 }
 
-func TestLibraryWorksOverHTTP(t *testing.T) {
+func TestLongLibraryWorksOverHTTP(t *testing.T) {
 	c, mux, started := newAPICluster(t), mw.NewMux(), make(chan string, 10)
 	t.Setenv("MW_URL", c.url)
 	c.expect("no token")(mw.Open(mw.ClientConfig{}))
@@ -106,7 +108,7 @@ func TestLibraryWorksOverHTTP(t *testing.T) {
 		case what == "snooze" && first:
 			return "", mw.Snooze(0)
 		case what == "block" && first:
-			started <- what
+			started <- mw.FromContext(ctx).Worker
 			<-ctx.Done()
 			return "", context.Cause(ctx)
 		}
@@ -125,6 +127,14 @@ func TestLibraryWorksOverHTTP(t *testing.T) {
 	c.expect("true true")(run("snooze", mw.Key("k")).Found(), errors.Is(done.Cancel(ctx), mw.ErrEnded))
 	c.expect("belongs to alice")(orPanic(act.Task(bob, done.ID())).Wait(ctx))
 	c.expect("belongs to alice")(orPanic(act.Task(bob, done.ID())).Args(ctx))
+	listed := make(map[*mw.Client]int)
+	for _, client := range []*mw.Client{alice, bob} {
+		for found, err := range act.Tasks(ctx, client, mw.Done) {
+			c.expect("snooze <nil>")(orPanic(found, err).Args(ctx))
+			listed[client]++
+		}
+	}
+	c.expect("true 0")(listed[alice] > 0, listed[bob])
 	c.expect("100000")(len(orPanic(run("large").Wait(ctx))))
 	c.expect("failed: panic: boom")(run("panic").Wait(ctx))
 	c.expect("timed out")(run("block", mw.Timeout(10*time.Millisecond)).Wait(ctx))
@@ -158,6 +168,11 @@ func TestLibraryWorksOverHTTP(t *testing.T) {
 	stop()
 	c.work(workers, mux)
 	c.expect("block <nil>")(interrupted.Wait(ctx))
+
+	lost := run("block")
+	session, instance := orPanic(c.tokens.Sessions.Session(ctx)), <-started
+	orPanic(session.Multi(ctx, coordinator.DeleteOp(lease.Path(instance), -1), coordinator.DeleteOp(task.WorkerPath(instance), -1)))
+	c.expect("block <nil>")(lost.Wait(ctx)) // The worker registers again.
 
 	never := run("never", mw.In(time.Hour))
 	go alice.Close()
