@@ -118,6 +118,7 @@ func (c *candidate) serveQueries(l *direct.Listener) (stop func()) {
 	mux.HandleFunc("GET /owners", c.listOwners)
 	mux.HandleFunc("GET /startable", c.listStartable)
 	mux.HandleFunc("GET /place", c.findPlace)
+	mux.HandleFunc("GET /holders", c.findHolders)
 	mux.HandleFunc("GET /ends", c.findEnds)
 	mux.HandleFunc("GET /match", c.matchTasks)
 	mux.HandleFunc("GET /board", c.m.apiBoard) // the web UI of a standby master reads this route
@@ -198,6 +199,20 @@ func (c *candidate) findPlace(w http.ResponseWriter, r *http.Request) {
 	}
 	u := board.Unit{Task: task.Seq(n)}
 	c.serveFromBoard(w, r, func(b *board.Board) any { return placement.Report{Place: b.Place(u), Causes: b.Causes(u)} })
+}
+
+// findHolders serves GET /holders?task=ID and responds with [board.Board.Holders]. The parameter is repeatable.
+func (c *candidate) findHolders(w http.ResponseWriter, r *http.Request) {
+	var tasks []task.Seq
+	for _, id := range r.URL.Query()["task"] {
+		n, ok := task.ParseSeq(id)
+		if !ok {
+			http.Error(w, "task must be a task ID", http.StatusBadRequest)
+			return
+		}
+		tasks = append(tasks, n)
+	}
+	c.serveFromBoard(w, r, func(b *board.Board) any { return b.Holders(tasks) })
 }
 
 // findEnds serves GET /ends?since=MS and responds with [task.Ends].

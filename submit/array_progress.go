@@ -8,13 +8,11 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"path"
 	"slices"
 	"sync"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -60,8 +58,7 @@ func (a *Array) Follow(ctx context.Context, ended func(progress *array.Progress,
 		return err
 	}
 	err := a.withSession(following, func(s *coordinator.Session) error {
-		// Watch the counts znode, which changes with every progress update.
-		for range s.FollowData(following, array.CountsPath(a.id)) {
+		for range taskstore.FollowCounts(following, s, a.id) {
 			// If the array has left /tasks, Wait ends this loop, and the last read below reports that.
 			if err := look(s); err != nil && !errors.Is(err, ErrNoTask) || callbackErr != nil {
 				return err
@@ -105,67 +102,30 @@ func (a *Array) newReader() *progressReader {
 
 // read returns the elements that have finished since the previous call.
 func (r *progressReader) read(ctx context.Context, s *coordinator.Session) (ended []array.Range, err error) {
-	type block struct {
-		data    []byte
-		zxid    int64
-		missing bool
-	}
-	blocks := make([]block, len(r.zxids))
-	g, reading := errgroup.WithContext(ctx)
-	g.SetLimit(readsInFlight)
-	for k := range blocks {
-		g.Go(func() error {
-			path := array.BlockPath(r.a.id, k)
-			stat, exists, err := s.Exists(reading, path)
-			if blocks[k].missing = !exists; err != nil || !exists || stat.Mzxid <= r.zxids[k] {
-				return err
-			}
-			data, stat, err := s.Get(reading, path)
-			if errors.Is(err, coordinator.ErrNoNode) {
-				blocks[k].missing = true
-				return nil
-			}
-			blocks[k] = block{data: data, zxid: stat.Mzxid}
-			return err
-		})
-	}
-	if err := g.Wait(); err != nil {
-		return nil, err
+	blocks, isIncomplete := taskstore.States.ReadChanged(ctx, s, r.a.id, r.zxids), false
+	for _, b := range blocks {
+		if errors.Is(b.Err, coordinator.ErrNoNode) {
+			isIncomplete = true
+		} else if b.Err != nil {
+			return nil, b.Err
+		}
 	}
 	for k, b := range blocks {
-		if b.zxid == 0 {
+		if b.Stat.Mzxid <= r.zxids[k] {
 			continue
 		}
-		some, err := r.load(k, b.data)
+		some, err := r.load(k, b.Bytes)
 		if err != nil {
 			return nil, fmt.Errorf("block %d: %w", k, err)
 		}
-		r.zxids[k] = b.zxid
+		r.zxids[k] = b.Stat.Mzxid
 		ended = append(ended, some...)
 	}
 	// A block is missing until one of its elements changes, and after the array has been deleted.
-	if slices.ContainsFunc(blocks, func(b block) bool { return b.missing }) && r.progress.Counts().Left > 0 {
-		err = r.a.checkExists(ctx, s)
+	if isIncomplete && r.progress.Counts().Left > 0 {
+		err = taskstore.CheckLive(ctx, s, r.a.id)
 	}
 	return ended, err
-}
-
-// checkExists returns [ErrNoTask] if the array is not in /tasks.
-func (a *Array) checkExists(ctx context.Context, s *coordinator.Session) error {
-	_, exists, err := s.Exists(ctx, task.Path(a.id))
-	if err == nil && !exists {
-		return ErrNoTask
-	}
-	return err
-}
-
-// readChild reads one of the array's znodes. It returns [ErrNoTask] if the array is not in /tasks.
-func (a *Array) readChild(ctx context.Context, s *coordinator.Session, path string) ([]byte, error) {
-	data, _, err := s.Get(ctx, path)
-	if errors.Is(err, coordinator.ErrNoNode) {
-		err = cmp.Or(a.checkExists(ctx, s), err)
-	}
-	return data, err
 }
 
 // load applies block k and returns the elements of that block that are newly finished.
@@ -203,8 +163,7 @@ func appendRange(all []array.Range, r array.Range) []array.Range {
 // Counts returns the number of elements in each state. It returns the same errors as [Array.Progress].
 func (a *Array) Counts(ctx context.Context) (c array.Counts, err error) {
 	err = a.withSession(ctx, func(s *coordinator.Session) error {
-		data, _, err := s.Get(ctx, array.CountsPath(a.id))
-		c = array.ParseCounts(data)
+		c, err = taskstore.Counts(ctx, s, a.id)
 		return err
 	})
 	// No element has finished yet. Derive the counts from the progress, because some elements may
@@ -225,16 +184,6 @@ func (a *Array) Counts(ctx context.Context) (c array.Counts, err error) {
 // most once per second.
 func (a *Array) Running(ctx context.Context) (n int, err error) {
 	return a.c.Running(ctx, []task.ID{a.id})
-}
-
-// readElements sets t.Elements for an array that has not moved to the history.
-func readElements(ctx context.Context, s *coordinator.Session, t *Task) error {
-	data, _, err := s.Get(ctx, array.CountsPath(t.ID))
-	if errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNoAuth) {
-		return nil
-	}
-	t.Elements = new(array.ParseCounts(data))
-	return err
 }
 
 // A Row holds all available data about one array element.
@@ -344,41 +293,20 @@ type elementResult struct {
 }
 
 func (a *Array) readResults(ctx context.Context) (*elementResults, error) {
-	r := &elementResults{read: make(map[int]elementResult)}
-	err := a.withSession(ctx, func(s *coordinator.Session) error {
-		counts, _, err := s.Get(ctx, array.CountsPath(a.id))
-		if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
-			return err
-		}
-		r.complete = err == nil && array.ParseCounts(counts).HasAllResults()
-		names, _, err := s.Children(ctx, task.Path(a.id))
-		if errors.Is(err, coordinator.ErrNoNode) {
-			return ErrNoTask
-		}
-		if err != nil {
-			return err
-		}
-		n := 0
-		for slices.Contains(names, path.Base(array.ResultsPath(a.id, n))) {
-			n++
-		}
-		r.packed = make([]packedResults, n)
-		g, reading := errgroup.WithContext(ctx)
-		g.SetLimit(readsInFlight)
-		for k := range r.packed {
-			g.Go(func() error {
-				data, err := a.readChild(reading, s, array.ResultsPath(a.id, k))
-				r.packed[k] = packedResults{k, math.MaxInt, data}
-				for position := range array.Results(data) {
-					r.packed[k].first = min(r.packed[k].first, position)
-				}
-				return err
-			})
-		}
-		return g.Wait()
-	})
+	t, err := a.load(ctx, taskstore.Parts{Children: taskstore.Results.Has})
+	if err == nil && t.Place != taskstore.Live {
+		err = ErrNoTask
+	}
 	if err != nil {
 		return nil, fmt.Errorf("submit: results of %s: %w", a.id, err)
+	}
+	r := &elementResults{read: make(map[int]elementResult), complete: t.Counts != nil && t.Counts.HasAllResults()}
+	for k := range len(t.Children) {
+		p := packedResults{k, math.MaxInt, t.Children[taskstore.Results.Name(k)]}
+		for position := range array.Results(p.data) {
+			p.first = min(p.first, position)
+		}
+		r.packed = append(r.packed, p)
 	}
 	slices.SortFunc(r.packed, func(a, b packedResults) int { return a.first - b.first })
 	return r, nil

@@ -7,11 +7,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"sync"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -35,14 +37,15 @@ var ErrNoArray = errors.New("submit: the task is not an array")
 func (c *Client) Array(ctx context.Context, id task.ID) (*Array, error) {
 	a := &Array{Handle: c.Handle(id)}
 	err := a.withSession(ctx, func(s *coordinator.Session) error {
-		data, _, err := s.Get(ctx, task.Path(id))
+		got := taskstore.Specs(ctx, s, id)[0]
+		err := got.Err
 		if errors.Is(err, coordinator.ErrNoNode) {
 			return ErrNoTask
 		}
 		if err != nil {
 			return err
 		}
-		a.Spec, err = task.ParseSpec(data)
+		a.Spec, err = task.ParseSpec(got.Bytes)
 		if err != nil || a.Spec.Array == nil {
 			return ErrNoArray
 		}
@@ -193,13 +196,9 @@ func (a *Array) create(ctx context.Context, ops []coordinator.Op) error {
 
 // missing returns the create operations whose znodes do not exist yet.
 func (a *Array) missing(ctx context.Context, ops []coordinator.Op) ([]coordinator.Op, error) {
-	var names []string
-	err := a.withSession(ctx, func(s *coordinator.Session) (err error) {
-		names, err = children(ctx, s, task.Path(a.id))
-		return err
-	})
+	t, err := a.load(ctx, taskstore.Parts{})
 	return slices.DeleteFunc(slices.Clone(ops), func(op coordinator.Op) bool {
-		return slices.Contains(names, op.Path()[len(task.Path(a.id))+1:])
+		return slices.Contains(t.Names, path.Base(op.Path()))
 	}), err
 }
 
@@ -291,7 +290,7 @@ func (a *Array) Again(ctx context.Context, some []array.Range) (task.Array, Elem
 // readValues reads block k of the array's values.
 func (a *Array) readValues(ctx context.Context, k int) (values []json.RawMessage, err error) {
 	err = a.withSession(ctx, func(s *coordinator.Session) error {
-		data, err := a.readChild(ctx, s, array.ValuesPath(a.id, k))
+		data, err := taskstore.Values.Read(ctx, s, a.id, k)
 		if err == nil {
 			values, err = array.ParseValues(data)
 		}

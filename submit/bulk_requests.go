@@ -9,6 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -165,7 +166,7 @@ func (c *Client) matchOnMaster(ctx context.Context, s *coordinator.Session, q Qu
 	if q.Name != "" || len(q.Labels) > 0 || q.Before != "" || q.matchesFinished() || !ofUnassigned {
 		return nil, false, nil
 	}
-	next, stat, err := readCounter(ctx, s)
+	next, stat, err := taskstore.Counter(ctx, s)
 	if err != nil || stat.NumChildren <= 2*newestTasks {
 		return nil, false, err
 	}
@@ -183,7 +184,7 @@ func (c *Client) matchOnMaster(ctx context.Context, s *coordinator.Session, q Qu
 	for n := range m.Unsure.All() {
 		unsure = append(unsure, task.Seq(n).TaskID())
 	}
-	assignments, err := readRunning(ctx, s)
+	assignments, err := taskstore.AllAssignments(ctx, s)
 	if err != nil {
 		return nil, false, err
 	}

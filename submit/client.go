@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/record/backlog"
 	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/submit/internal/coalesce"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
@@ -76,10 +77,10 @@ type Client struct {
 	backlog backlog.Ledger
 	keyed   *keyedWriter
 
-	singles     coalesce.Coalescer[singleCreate, createResult] // batches single-task submits that have no idempotency key
-	completions coalesce.Coalescer[task.ID, completion]        // batches reads of task results
-	leader      coalesce.Coalescer[struct{}, leaderInfo]       // batches reads of the master's term
-	keyProbes   coalesce.Coalescer[*batch, keyProbe]           // batches the first reads of submits with idempotency keys
+	singles     coalesce.Coalescer[singleCreate, createResult]    // batches single-task submits that have no idempotency key
+	completions coalesce.Coalescer[task.ID, taskstore.Completion] // batches reads of task results
+	leader      coalesce.Coalescer[struct{}, leaderInfo]          // batches reads of the master's term
+	keyProbes   coalesce.Coalescer[*batch, keyProbe]              // batches the first reads of submits with idempotency keys
 
 	sealKey seal.KeyCache
 
@@ -106,7 +107,7 @@ func Open(cfg Config) (*Client, error) {
 	}
 	c.keyed = newKeyedWriter(&c.index)
 	c.singles.Send, c.singles.Select, c.singles.MaxLinger = sendUnkeyed, selectUnkeyed, unkeyedLinger
-	c.completions.Send, c.leader.Send, c.keyProbes.Send = readCompletions, readLeaderInfo, c.probeKeys
+	c.completions.Send, c.leader.Send, c.keyProbes.Send = taskstore.Completions, readLeaderInfo, c.probeKeys
 	return c, nil
 }
 

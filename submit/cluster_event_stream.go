@@ -18,6 +18,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/deaths"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/task"
 )
@@ -201,7 +202,7 @@ type eventLog struct {
 
 	known       bool     // the field named next has been initialized
 	next        task.Seq // first task whose submission has not been read yet
-	assignments map[task.ID]assignment
+	assignments taskstore.Assignments
 	workers     map[string]bool   // workers that have joined, and whose departure has not been reported
 	health      map[string]int64  // the zxid of each worker's health record
 	deaths      []string          // sorted names of the death records that have been read
@@ -226,7 +227,7 @@ func (l *eventLog) poll(ctx context.Context, s *coordinator.Session) (events []E
 	if err := s.Sync(ctx, task.TasksPath); err != nil {
 		return nil, err
 	}
-	next, tasks, err := readCounter(ctx, s)
+	next, tasks, err := taskstore.Counter(ctx, s)
 	if err != nil || tasks.Czxid == 0 {
 		return nil, err
 	}
@@ -238,10 +239,11 @@ func (l *eventLog) poll(ctx context.Context, s *coordinator.Session) (events []E
 	if err != nil {
 		return nil, err
 	}
-	assignments, err := readAssignments(ctx, s)
+	workers, err := taskstore.BusyWorkers(ctx, s)
 	if err != nil {
 		return nil, err
 	}
+	assignments := taskstore.AssignmentsOf(workers)
 	v := &eventPoll{l: l, s: s, at: max(tasks.Czxid, tasks.Pzxid)}
 	most, err := v.findSubmitted(ctx, next)
 	if err == nil {
@@ -374,27 +376,16 @@ func (v *eventPoll) findSubmitted(ctx context.Context, next task.Seq) (upTo int6
 	upTo = 1<<63 - 1
 	n := int(next - l.next)
 	some := min(n, newPerPoll)
-	var mu sync.Mutex // protects last
 	var last int64
-	g, reading := errgroup.WithContext(ctx)
-	g.SetLimit(readsInFlight)
-	for _, id := range idsFrom(l.next, some) {
-		g.Go(func() error {
-			data, stat, err := v.s.Get(reading, task.Path(id))
-			if err != nil {
-				return ignoreUnreadable(err)
-			}
-			mu.Lock()
-			last = max(last, stat.Czxid)
-			mu.Unlock()
-			if spec, _ := task.ParseSpec(data); spec.Control == "" {
-				v.add(Event{Event: EventSubmitted, Task: id, Name: spec.Name, Queue: spec.Queue}, stat.Czxid, stat.Ctime)
-			}
-			return nil
-		})
-	}
-	if err := g.Wait(); err != nil {
-		return 0, err
+	ids := idsFrom(l.next, some)
+	for i, got := range taskstore.Specs(ctx, v.s, ids...) {
+		if err := ignoreUnreadable(got.Err); err != nil {
+			return 0, err
+		}
+		last = max(last, got.Stat.Czxid)
+		if spec, _ := task.ParseSpec(got.Bytes); got.Err == nil && spec.Control == "" {
+			v.add(Event{Event: EventSubmitted, Task: ids[i], Name: spec.Name, Queue: spec.Queue}, got.Stat.Czxid, got.Stat.Ctime)
+		}
 	}
 	after := l.next + task.Seq(some)
 	if some < n {
@@ -480,27 +471,23 @@ func (v *eventPoll) findDeaths(ctx context.Context) error {
 }
 
 // findAssigned reports the assignments that are new since the previous poll.
-func (v *eventPoll) findAssigned(ctx context.Context, assignments map[task.ID]assignment) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(readsInFlight)
+func (v *eventPoll) findAssigned(ctx context.Context, assignments taskstore.Assignments) error {
+	var ids []task.ID
 	for id, now := range assignments {
-		if v.l.assignments[id].instance == now.instance || now.cancelling {
-			continue
+		if v.l.assignments[id].Instance != now.Instance && !now.Cancelling {
+			ids = append(ids, id)
 		}
-		g.Go(func() error {
-			stat, exists, err := v.s.Exists(ctx, task.AssignmentPath(now.instance, id))
-			if exists {
-				v.add(Event{Event: EventAssigned, Task: id, Worker: now.instance}, stat.Czxid, stat.Ctime)
-			}
-			return err
-		})
 	}
-	return g.Wait()
+	stats, err := assignments.Stats(ctx, v.s, ids)
+	for id, stat := range stats {
+		v.add(Event{Event: EventAssigned, Task: id, Worker: assignments[id].Instance}, stat.Czxid, stat.Ctime)
+	}
+	return err
 }
 
 // findEnded reads the tasks that may have finished: the tasks that the master reports, and the
 // tasks whose assignment has disappeared since the previous poll.
-func (v *eventPoll) findEnded(ctx context.Context, ends task.Ends, assignments map[task.ID]assignment) error {
+func (v *eventPoll) findEnded(ctx context.Context, ends task.Ends, assignments taskstore.Assignments) error {
 	ids := make(map[task.ID]bool)
 	for _, n := range ends.Ended {
 		ids[n.TaskID()] = true
@@ -511,82 +498,48 @@ func (v *eventPoll) findEnded(ctx context.Context, ends task.Ends, assignments m
 	for id := range v.l.assignments {
 		ids[id] = true
 	}
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(readsInFlight)
-	for _, id := range slices.Collect(maps.Keys(ids)) {
-		_, has := assignments[id]
-		v.mu.Lock()
-		_, found := v.l.ended[id]
-		v.mu.Unlock()
-		if !has && !found {
-			g.Go(func() error { return v.readEnd(ctx, id) })
-		}
-	}
-	return g.Wait()
-}
-
-// readEnd queues an event for each finished attempt of a task, and an [EventEnded] if the task has
-// a final status.
-func (v *eventPoll) readEnd(ctx context.Context, id task.ID) error {
-	t, err := readTask(ctx, v.s, id, assignment{})
-	if errors.Is(err, ErrNoTask) {
-		f, err := findFinished(ctx, v.s, id)
-		if err == nil {
-			v.addFinished(f)
-		} else if errors.Is(err, ErrNoTask) {
-			return nil
-		}
-		return err
-	}
-	if err != nil {
-		return ignoreUnreadable(err)
-	}
-	var last task.Attempt
-	for n := max(1, t.Attempts-maxAttemptEvents+1); n <= t.Attempts; n++ {
-		data, recorded, err := v.s.Get(ctx, task.AttemptPath(id, n))
+	maps.DeleteFunc(ids, func(id task.ID, _ bool) bool {
+		_, isReported := v.l.ended[id]
+		return isReported || assignments[id].Instance != ""
+	})
+	for some := range slices.Chunk(slices.SortedFunc(maps.Keys(ids), task.CompareIDs), 4*readsInFlight) {
+		tasks, err := taskstore.LoadEach(ctx, v.s, some, taskstore.Parts{Attempts: maxAttemptEvents})
 		if err != nil {
-			if err = ignoreUnreadable(err); err != nil {
-				return err
-			}
-			continue
+			return err
 		}
-		last = task.ParseAttempt(data)
-		if n < t.Attempts || t.Ended.IsZero() {
-			e := eventOf(EventAttempt, t, last)
-			e.Attempts = n
-			v.add(e, recorded.Czxid, recorded.Ctime)
+		for _, t := range tasks {
+			v.addEnds(t)
 		}
 	}
-	if t.Ended.IsZero() {
-		return nil
-	}
-	status, exists, err := v.s.Exists(ctx, task.StatusPath(id))
-	if exists { // a missing status means that the task has moved to the history, where the next poll finds it
-		v.addEnd(t, last, status.Czxid, status.Ctime)
-	}
-	return err
+	return nil
 }
 
-// addEnd queues an [EventEnded] for a task, unless the task's end was already reported.
-func (v *eventPoll) addEnd(t Task, last task.Attempt, zxid int64, at time.Time) {
+// addEnds queues an event for each finished attempt of a task. It also queues an [EventEnded] if the task has
+// a final status that has not been reported.
+func (v *eventPoll) addEnds(t taskstore.Snapshot) {
+	for _, a := range t.Attempts {
+		if a.Number < t.LastNumber || !t.IsFinished() {
+			v.add(eventOf(EventAttempt, t, a), a.Zxid, a.Recorded)
+		}
+	}
+	if !t.IsFinished() {
+		return
+	}
 	v.mu.Lock()
 	_, found := v.l.ended[t.ID]
-	v.l.ended[t.ID] = at.UnixMilli()
+	v.l.ended[t.ID] = t.Ended.UnixMilli()
 	v.mu.Unlock()
 	if !found && t.Spec.Control == "" {
-		e := eventOf(EventEnded, t, last)
-		e.Status = task.Status(t.State)
-		v.add(e, zxid, at)
+		e := eventOf(EventEnded, t, t.Last())
+		e.Status = t.Status
+		v.add(e, t.EndZxid, t.Ended)
 	}
 }
 
-// addFinished queues an [EventEnded] for a task that has moved to the history.
-func (v *eventPoll) addFinished(f task.Finished) { v.addEnd(finishedTask(f), f.Last, f.Zxid, f.Ended) }
-
-func eventOf(kind string, t Task, last task.Attempt) Event {
+func eventOf(kind string, t taskstore.Snapshot, a taskstore.Attempt) Event {
 	return Event{
-		Event: kind, Task: t.ID, Name: t.Spec.Name, Queue: t.Spec.Queue, Worker: last.Worker, Attempts: t.Attempts,
-		Outcome: last.Outcome, Exit: last.Exit, Signal: last.Signal, Error: last.Error, Again: last.Again,
+		Event: kind, Task: t.ID, Name: t.Spec.Name, Queue: t.Spec.Queue, Worker: a.Worker, Attempts: a.Number,
+		Outcome: a.Outcome, Exit: a.Exit, Signal: a.Signal, Error: a.Error, Again: a.Again,
 	}
 }
 
@@ -599,7 +552,7 @@ func (v *eventPoll) findInHistory(ctx context.Context) error {
 	}
 	since := time.UnixMilli(v.l.last.at).Add(-endsOverlap)
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(blocksInFlight)
+	g.SetLimit(taskstore.BlocksInFlight)
 	for _, name := range names {
 		n, ok := task.ParseHistoryBlock(name)
 		if !ok {
@@ -610,10 +563,10 @@ func (v *eventPoll) findInHistory(ctx context.Context) error {
 			if err != nil || !exists || stat.Mtime.Before(since) {
 				return err
 			}
-			block, err := readHistory(ctx, v.s, n)
+			block, err := taskstore.History(ctx, v.s, n)
 			for _, f := range block.Tasks() {
 				if f.Ended.After(since) {
-					v.addFinished(f)
+					v.addEnds(taskstore.FromHistory(f))
 				}
 			}
 			return err

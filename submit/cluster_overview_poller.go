@@ -2,16 +2,14 @@ package submit
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
-	"golang.org/x/sync/errgroup"
 )
 
 // An Overview is the state of the queue as observed by a [Monitor].
@@ -57,7 +55,7 @@ type Monitor struct {
 	polls       int
 	tasksCzxid  int64 // zxid that created /tasks
 	known       map[task.ID]Task
-	assignments map[task.ID]assignment // as of the previous poll
+	assignments taskstore.Assignments // as of the previous poll
 	progress    *progressCache
 	newest      newestWindow
 }
@@ -79,7 +77,7 @@ func (m *Monitor) Look(ctx context.Context) (Overview, error) {
 }
 
 func (m *Monitor) poll(ctx context.Context, s *coordinator.Session) (o Overview, err error) {
-	next, stat, err := readCounter(ctx, s)
+	next, stat, err := taskstore.Counter(ctx, s)
 	if err != nil {
 		return o, err
 	}
@@ -94,7 +92,7 @@ func (m *Monitor) poll(ctx context.Context, s *coordinator.Session) (o Overview,
 	if o.Workers, err = readWorkers(ctx, s); err != nil {
 		return o, err
 	}
-	assignments, err := readRunning(ctx, s)
+	assignments, err := taskstore.AllAssignments(ctx, s)
 	if err != nil {
 		return o, err
 	}
@@ -120,7 +118,7 @@ func (m *Monitor) poll(ctx context.Context, s *coordinator.Session) (o Overview,
 		return o, err
 	}
 	m.countEnds(ended, &o)
-	return o, m.readArrays(ctx, s, o.Tasks)
+	return o, nil
 }
 
 func (m *Monitor) countQueues(ctx context.Context, s *coordinator.Session, o *Overview) error {
@@ -158,7 +156,7 @@ func (m *Monitor) findEnded(ctx context.Context, s *coordinator.Session, o *Over
 
 // wanted returns the tasks that the monitor should track, and evicts all other tasks from the
 // cache.
-func (m *Monitor) wanted(next task.Seq, assignments map[task.ID]assignment, ended []task.ID) map[task.ID]bool {
+func (m *Monitor) wanted(next task.Seq, assignments taskstore.Assignments, ended []task.ID) map[task.ID]bool {
 	wanted := make(map[task.ID]bool)
 	for _, id := range m.newest.ids {
 		wanted[id] = true
@@ -197,7 +195,7 @@ func (m *Monitor) wanted(next task.Seq, assignments map[task.ID]assignment, ende
 }
 
 // read fetches each task in the wanted set that is not cached or may have changed.
-func (m *Monitor) read(ctx context.Context, s *coordinator.Session, wanted map[task.ID]bool, ended []task.ID, assignments map[task.ID]assignment) error {
+func (m *Monitor) read(ctx context.Context, s *coordinator.Session, wanted map[task.ID]bool, ended []task.ID, assignments taskstore.Assignments) error {
 	over := make(map[task.ID]bool, len(ended))
 	for _, id := range ended {
 		over[id] = true
@@ -207,27 +205,24 @@ func (m *Monitor) read(ctx context.Context, s *coordinator.Session, wanted map[t
 	for id := range wanted {
 		t, known := m.known[id]
 		was, is := m.assignments[id], assignments[id]
-		moved := was.instance != is.instance && t.Spec.Array == nil || was.cancelling != is.cancelling || (was.instance == "") != (is.instance == "")
+		moved := was.Instance != is.Instance && t.Spec.Array == nil || was.Cancelling != is.Cancelling || (was.Instance == "") != (is.Instance == "")
 		n, _ := id.Seq()
-		dueForReread := is.instance == "" && int(n)%turns == m.polls%turns
+		dueForReread := is.Instance == "" && int(n)%turns == m.polls%turns
 		switch {
-		case known && (t.source == notFound || !t.Ended.IsZero()):
-		case !known || moved || over[id] || dueForReread:
+		case known && (t.isGone() || !t.Ended.IsZero()):
+		case !known || moved || over[id] || dueForReread || t.Spec.Array != nil && is.Instance != "":
 			ids = append(ids, id)
-			if is.instance != "" && !is.cancelling {
+			if is.Instance != "" && !is.Cancelling {
 				given = append(given, id)
 			}
 		}
 	}
 	slices.SortFunc(ids, task.CompareIDs)
-	tasks, err := readTasks(ctx, s, ids, assignments)
-	if err == nil {
-		err = readLast(ctx, s, tasks)
-	}
+	tasks, err := loadTasks(ctx, s, ids, assignments, withLast)
 	if err != nil {
 		return err
 	}
-	since, err := readAssignTimes(ctx, s, given, assignments)
+	since, err := assignments.Stats(ctx, s, given)
 	if err != nil {
 		return err
 	}
@@ -242,7 +237,7 @@ func (m *Monitor) read(ctx context.Context, s *coordinator.Session, wanted map[t
 	for _, t := range tasks {
 		t.Assigned = m.known[t.ID].Assigned
 		if at, ok := since[t.ID]; ok {
-			t.Assigned = at
+			t.Assigned = at.Ctime
 		}
 		m.store(t)
 	}
@@ -271,38 +266,15 @@ func (m *Monitor) store(t Task) {
 	m.known[t.ID] = t
 }
 
-// readAssignTimes returns the time at which each task was assigned.
-func readAssignTimes(ctx context.Context, s *coordinator.Session, ids []task.ID, assignments map[task.ID]assignment) (map[task.ID]time.Time, error) {
-	since := make(map[task.ID]time.Time)
-	var mu sync.Mutex // protects since
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(readsInFlight)
-	for _, id := range ids {
-		g.Go(func() error {
-			stat, exists, err := s.Exists(ctx, task.AssignmentPath(assignments[id].instance, id))
-			if errors.Is(err, coordinator.ErrNoAuth) {
-				return nil
-			}
-			if exists {
-				mu.Lock()
-				defer mu.Unlock()
-				since[id] = stat.Ctime
-			}
-			return err
-		})
-	}
-	return since, g.Wait()
-}
-
 // tasks returns the cached tasks, updated with their current running state and progress.
-func (m *Monitor) tasks(ctx context.Context, assignments map[task.ID]assignment) []Task {
+func (m *Monitor) tasks(ctx context.Context, assignments taskstore.Assignments) []Task {
 	var tasks []Task
 	for id, t := range m.known {
-		if t.source == notFound || t.Spec.Control != "" {
+		if t.isGone() || t.Spec.Control != "" {
 			continue
 		}
-		if has := assignments[id]; t.Ended.IsZero() && has.instance != "" {
-			t.Running, t.ElementsRunning = has.running && !has.cancelling, has.elements
+		if has := assignments[id]; t.Ended.IsZero() && has.Instance != "" {
+			t.Running, t.ElementsRunning = has.Running && !has.Cancelling, has.Elements
 		}
 		tasks = append(tasks, t)
 	}
@@ -326,16 +298,4 @@ func (m *Monitor) countEnds(ended []task.ID, o *Overview) {
 		}
 		o.Ended++
 	}
-}
-
-// readArrays reads the element counts of unfinished arrays.
-func (m *Monitor) readArrays(ctx context.Context, s *coordinator.Session, tasks []Task) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(readsInFlight)
-	for i := range tasks {
-		if t := &tasks[i]; t.Spec.Array != nil && t.Ended.IsZero() {
-			g.Go(func() error { return readElements(ctx, s, t) })
-		}
-	}
-	return g.Wait()
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -69,7 +70,7 @@ func readSeries(ctx context.Context, s *coordinator.Session, holder task.ID) ([]
 // again.
 func hasStarted(ctx context.Context, s *coordinator.Session, t Task) (bool, error) {
 	// Read the assignments before the results, so that a task that finishes in between is noticed.
-	assignments, err := readRunning(ctx, s)
+	assignments, err := taskstore.AllAssignments(ctx, s)
 	if err != nil {
 		return false, err
 	}
@@ -81,10 +82,7 @@ func hasStarted(ctx context.Context, s *coordinator.Session, t Task) (bool, erro
 		}
 		ids = append(ids, m.IDs()...)
 	}
-	parts, err := readTasks(ctx, s, ids, assignments)
-	if err == nil {
-		err = readLast(ctx, s, parts)
-	}
+	parts, err := loadTasks(ctx, s, ids, assignments, withLast)
 	return len(parts) < len(ids) || slices.ContainsFunc(parts, func(p Task) bool {
 		return p.State != StateWaiting && p.State != StateHeld || p.Elements != nil
 	}), err

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
@@ -46,39 +47,15 @@ func (h *Handle) Current(ctx context.Context) (Current, error) {
 // findCurrent implements [Handle.Current].
 func findCurrent(ctx context.Context, s *coordinator.Session, id task.ID) (Current, error) {
 	for {
-		units, err := readUnits(ctx, s)
-		if err != nil || units[id].instance == "" {
-			return Current{}, err
-		}
-		// The znode is missing if the task finished, moved or was cancelled after it was listed.
-		if cur, err := readCurrent(ctx, s, id, units[id]); !errors.Is(err, coordinator.ErrNoNode) {
-			return cur, err
-		}
-	}
-}
-
-// readCurrent reads a task's assignment znode.
-func readCurrent(ctx context.Context, s *coordinator.Session, id task.ID, has assignment) (Current, error) {
-	cur := Current{Worker: has.instance}
-	path, since := task.AssignmentPath(has.instance, id), &cur.Assigned
-	if has.cancelling {
-		path, since = task.CancelPath(has.instance, id), &cur.Cancelled
-	}
-	data, stat, err := s.Get(ctx, path)
-	if err != nil {
-		return Current{}, err
-	}
-	cur.Number, *since = task.ParseAssignment(data).Attempt, stat.Ctime
-	// A manually created assignment has no attempt number. Derive the number in the same way as the
-	// worker does.
-	if cur.Number == 0 {
-		names, err := children(ctx, s, task.Path(id))
+		workers, err := taskstore.BusyWorkers(ctx, s)
 		if err != nil {
 			return Current{}, err
 		}
-		cur.Number = task.LastAttempt(names) + 1
+		// The znode is missing if the task finished, moved or was cancelled after it was listed.
+		if cur, err := taskstore.AssignmentsOf(workers).Current(ctx, s, id); !errors.Is(err, coordinator.ErrNoNode) {
+			return Current(cur), err
+		}
 	}
-	return cur, nil
 }
 
 // Running asks the task's worker whether the command has started. It returns false if the task is

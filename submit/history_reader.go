@@ -7,93 +7,10 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/task/array"
 	"golang.org/x/sync/errgroup"
 )
-
-// readHistory reads one block of the history. A missing block is empty.
-func readHistory(ctx context.Context, s *coordinator.Session, n task.Seq) (*task.History, error) {
-	data, _, err := s.Get(ctx, task.HistoryBlockPath(n))
-	if errors.Is(err, coordinator.ErrNoNode) {
-		err = nil
-	}
-	return task.ParseHistory(n, data), err
-}
-
-// findFinished reads a task from the history. It returns [ErrNoTask] if the history does not
-// contain the task.
-func findFinished(ctx context.Context, s *coordinator.Session, id task.ID) (task.Finished, error) {
-	seq, ok := task.ParseSeq(string(id))
-	if !ok {
-		return task.Finished{}, ErrNoTask
-	}
-	block, err := readHistory(ctx, s, task.HistoryOf(seq))
-	if err != nil {
-		return task.Finished{}, err
-	}
-	f, ok := block.Find(seq)
-	if !ok {
-		return f, ErrNoTask
-	}
-	return f, nil
-}
-
-// finishedTask converts a history record to a [Task].
-func finishedTask(f task.Finished) Task {
-	spec, whole := f.Known()
-	t := Task{
-		ID: f.ID, Spec: spec, SpecGone: !whole, State: string(f.Status), Worker: f.Last.Worker, Attempts: f.Attempts,
-		Submitted: f.Submitted, Ended: f.Ended, Last: f.Last, source: inHistory,
-	}
-	if len(f.Last.Elements) > 0 {
-		t.Elements = new(array.ParseCounts(f.Last.Elements))
-	}
-	return t
-}
-
-// finishedResult converts a history record to a [Result].
-func finishedResult(f task.Finished) Result {
-	return Result{ID: f.ID, Status: f.Status, Ended: f.Ended, Attempts: f.Attempts, Last: f.Last}
-}
-
-// readFinished implements [Client.Task] for a task in the history.
-func readFinished(ctx context.Context, s *coordinator.Session, id task.ID) (Task, []Attempt, error) {
-	f, err := findFinished(ctx, s, id)
-	if err != nil || f.Attempts == 0 {
-		return finishedTask(f), nil, err
-	}
-	return finishedTask(f), []Attempt{{Number: f.Attempts, Attempt: f.Last}}, nil
-}
-
-// fillFinished looks up the tasks that were not found in /tasks, and fills them in from the
-// history.
-func fillFinished(ctx context.Context, s *coordinator.Session, tasks []Task) error {
-	missing := make(map[task.Seq][]*Task) // keyed by history block
-	for i := range tasks {
-		if seq, ok := task.ParseSeq(string(tasks[i].ID)); ok && tasks[i].source == notFound {
-			missing[task.HistoryOf(seq)] = append(missing[task.HistoryOf(seq)], &tasks[i])
-		}
-	}
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(blocksInFlight)
-	for n, of := range missing {
-		g.Go(func() error {
-			block, err := readHistory(ctx, s, n)
-			for _, t := range of {
-				seq, _ := task.ParseSeq(string(t.ID))
-				if f, ok := block.Find(seq); ok {
-					*t = finishedTask(f)
-				}
-			}
-			return err
-		})
-	}
-	return g.Wait()
-}
-
-// blocksInFlight is the number of history blocks that are read and decompressed concurrently.
-const blocksInFlight = 4
 
 // A taskIterator yields tasks newest first. It merges the tasks in /tasks with the tasks in the
 // history.
@@ -140,13 +57,14 @@ func (w *taskIterator) done() bool { return len(w.ids)+len(w.blocks)+len(w.buffe
 
 // next reads up to n tasks, and at least one unless none remain. It may be called again after an
 // error.
-func (w *taskIterator) next(ctx context.Context, s *coordinator.Session, n int, assignments map[task.ID]assignment) ([]Task, error) {
+func (w *taskIterator) next(ctx context.Context, s *coordinator.Session, n int, assignments taskstore.Assignments) ([]Task, error) {
 	v := *w
 	if err := v.fillBuffer(ctx, s, n); err != nil {
 		return nil, fmt.Errorf("read the history: %w", err)
 	}
 	var tasks []Task
-	for len(tasks) < n {
+	var live []task.ID
+	for len(tasks)+len(live) < n {
 		order := 0 // positive if the next task comes from the history
 		switch {
 		case len(v.buffered) > 0 && len(v.ids) > 0:
@@ -166,14 +84,16 @@ func (w *taskIterator) next(ctx context.Context, s *coordinator.Session, n int, 
 		if order > 0 {
 			tasks, v.buffered = append(tasks, v.buffered[0]), v.buffered[1:]
 		} else {
-			tasks, v.ids = append(tasks, Task{ID: v.ids[0]}), v.ids[1:]
+			live, v.ids = append(live, v.ids[0]), v.ids[1:]
 		}
 	}
-	tasks, err := readEach(ctx, s, tasks, assignments)
-	if err == nil {
-		*w = v
+	found, err := readTasks(ctx, s, live, assignments)
+	if err != nil {
+		return nil, err
 	}
-	return tasks, err
+	*w, tasks = v, append(tasks, found...)
+	slices.SortFunc(tasks, func(a, b Task) int { return task.CompareIDs(b.ID, a.ID) })
+	return tasks, nil
 }
 
 // isInFirstBlock reports whether the next unread history block may contain tasks that are newer
@@ -190,14 +110,14 @@ func (w *taskIterator) isInFirstBlock() bool {
 // reads several blocks concurrently.
 func (w *taskIterator) fillBuffer(ctx context.Context, s *coordinator.Session, n int) error {
 	for len(w.buffered) == 0 && len(w.blocks) > 0 && (len(w.ids) == 0 || w.isInFirstBlock()) {
-		blocks := w.blocks[:min(len(w.blocks), 1+n/task.HistoryBlock, blocksInFlight)]
+		blocks := w.blocks[:min(len(w.blocks), 1+n/task.HistoryBlock, taskstore.BlocksInFlight)]
 		tasks := make([][]Task, len(blocks))
 		var g errgroup.Group
 		for i, block := range blocks {
 			g.Go(func() error {
-				h, err := readHistory(ctx, s, block)
+				h, err := taskstore.History(ctx, s, block)
 				for _, f := range slices.Backward(h.Having(w.substring)) {
-					if t := finishedTask(f); !w.onEarlierPage(t.ID) {
+					if t := newTask(taskstore.FromHistory(f)); !w.onEarlierPage(t.ID) {
 						tasks[i] = append(tasks[i], t)
 					}
 				}

@@ -6,12 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -58,8 +56,7 @@ func (x *taskIndex) taskOf(ctx context.Context, s *coordinator.Session, key stri
 		if err := f.readTasks(ctx, s, []task.ID{k.Task}, []string{key}); err != nil || len(f.tasks) > 0 {
 			return f.tasks[key], err
 		}
-		_, exists, err := s.Exists(ctx, task.Path(k.Task))
-		if err != nil || exists { // the task is unreadable, or the key was created manually
+		if err := taskstore.CheckLive(ctx, s, k.Task); !errors.Is(err, ErrNoTask) { // the task is unreadable, or the key was created manually
 			return foundTask{id: k.Task, spec: k.Spec}, err
 		}
 		return finishedWithKey(ctx, s, k)
@@ -81,11 +78,11 @@ func (x *taskIndex) taskOf(ctx context.Context, s *coordinator.Session, key stri
 // finishedWithKey looks up a key's task in the history. It returns the zero value if the task is
 // not there.
 func finishedWithKey(ctx context.Context, s *coordinator.Session, k task.Key) (foundTask, error) {
-	f, err := findFinished(ctx, s, k.Task)
+	f, err := taskstore.Load(ctx, s, k.Task, taskstore.Parts{})
 	if errors.Is(err, ErrNoTask) {
 		return foundTask{}, nil
 	}
-	spec, _ := f.Known()
+	spec := f.Spec
 	return foundTask{id: k.Task, spec: k.Spec, expires: keyExpiry(spec, f.Ended)}, err
 }
 
@@ -191,7 +188,7 @@ func (f *searchResult) searchHistory(ctx context.Context, s *coordinator.Session
 	}
 	for err == nil && !past.done() {
 		var tasks []Task
-		tasks, err = past.next(ctx, s, blocksInFlight*task.HistoryBlock, nil)
+		tasks, err = past.next(ctx, s, taskstore.BlocksInFlight*task.HistoryBlock, nil)
 		for _, t := range tasks {
 			if _, twice := f.tasks[t.Spec.Key]; twice || !slices.Contains(keys, t.Spec.Key) {
 				continue
@@ -212,41 +209,31 @@ func (f *searchResult) searchHistory(ctx context.Context, s *coordinator.Session
 // readTasks reads the specs of the given tasks, and records in f each task that holds one of the
 // given keys.
 func (f *searchResult) readTasks(ctx context.Context, s *coordinator.Session, ids []task.ID, keys []string) error {
-	var mu sync.Mutex // protects f
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(readsInFlight)
-	for _, id := range ids {
-		g.Go(func() error {
-			data, stat, err := s.Get(ctx, task.Path(id))
-			if errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNoAuth) {
-				return nil // the task was deleted, or is unreadable, in which case this client did not submit it
-			}
-			if err != nil {
+	for i, got := range taskstore.Specs(ctx, s, ids...) {
+		if err := ignoreUnreadable(got.Err); err != nil {
+			return err
+		}
+		if got.Err != nil {
+			continue // the task was deleted, or is unreadable, in which case this client did not submit it
+		}
+		if n, ok := ids[i].Seq(); ok && n-f.from < f.now.next-f.from {
+			f.read++
+		}
+		spec, err := task.ParseSpec(got.Bytes)
+		if err != nil || !slices.Contains(keys, spec.Key) {
+			continue
+		}
+		t := foundTask{id: ids[i], spec: task.DigestSpec(got.Bytes)}
+		if got.Stat.NumChildren > 0 { // a task without children has no status
+			if t.expires, err = readKeyExpiry(ctx, s, t.id, spec); err != nil {
 				return err
 			}
-			spec, err := task.ParseSpec(data)
-			t := foundTask{id: id}
-			hasKey := err == nil && slices.Contains(keys, spec.Key)
-			if hasKey {
-				t.spec = task.DigestSpec(data)
-			}
-			if hasKey && stat.NumChildren > 0 { // a task without children has no status
-				if t.expires, err = readKeyExpiry(ctx, s, id, spec); err != nil {
-					return err
-				}
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			if n, ok := task.ParseSeq(string(id)); ok && n-f.from < f.now.next-f.from {
-				f.read++
-			}
-			if old, twice := f.tasks[spec.Key]; hasKey && (!twice || task.CompareIDs(old.id, id) < 0) {
-				f.tasks[spec.Key] = t // the newest task wins, because an expired key can be reused
-			}
-			return nil
-		})
+		}
+		if old, twice := f.tasks[spec.Key]; !twice || task.CompareIDs(old.id, t.id) < 0 {
+			f.tasks[spec.Key] = t // the newest task wins, because an expired key can be reused
+		}
 	}
-	return g.Wait()
+	return nil
 }
 
 // readKeyExpiry returns the expiry time of a task's idempotency key, or the zero time if no expiry
@@ -255,22 +242,14 @@ func readKeyExpiry(ctx context.Context, s *coordinator.Session, id task.ID, spec
 	if _, ok := spec.KeyFree(time.Time{}); !ok {
 		return time.Time{}, nil
 	}
-	status, ended, err := s.Exists(ctx, task.StatusPath(id))
-	if err != nil {
-		return time.Time{}, err
-	}
-	if ended {
-		return keyExpiry(spec, status.Ctime), nil
-	}
-	// The status is also missing if the task has left /tasks since its spec was read.
-	if _, unfinished, err := s.Exists(ctx, task.Path(id)); err != nil || unfinished {
-		return time.Time{}, err
-	}
-	f, err := findFinished(ctx, s, id)
-	if errors.Is(err, ErrNoTask) { // the task was deleted, which frees its key
+	t, err := taskstore.Load(ctx, s, id, taskstore.Parts{})
+	switch {
+	case errors.Is(err, ErrNoTask): // the task was deleted, which frees its key
 		return time.Unix(0, 0), nil
+	case !t.IsFinished():
+		return time.Time{}, err
 	}
-	return keyExpiry(spec, f.Ended), err
+	return keyExpiry(spec, t.Ended), nil
 }
 
 // keyExpiry returns when the key of a finished task expires. The zero time means that the key lasts

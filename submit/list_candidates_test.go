@@ -4,11 +4,12 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
 func TestLargeQueueListsNewestAndAssignedTasks(t *testing.T) {
-	assignments := map[task.ID]assignment{task.Seq(3).TaskID(): {}, task.Seq(7).TaskID(): {}, task.Seq(99).TaskID(): {}}
+	assignments := taskstore.Assignments{task.Seq(3).TaskID(): {}, task.Seq(7).TaskID(): {}, task.Seq(99).TaskID(): {}}
 	var got []task.Seq
 	for _, id := range withAssigned(lastCreated(100, 3), assignments) {
 		n, _ := id.Seq()
@@ -49,7 +50,7 @@ func TestNameCandidatesIncludeNewestTasks(t *testing.T) {
 
 func TestAssignedOf(t *testing.T) {
 	ids := newestFirst([]string{"task-0000000003", "junk", "task-0000000001", "task-0000000010", "task-0000000002", "task-0000000000"}, 0)
-	assignments := map[task.ID]assignment{"task-0000000000": {}, "task-0000000010": {}, "task-0000000001": {}}
+	assignments := taskstore.Assignments{"task-0000000000": {}, "task-0000000010": {}, "task-0000000001": {}}
 	want := []task.ID{"task-0000000010", "task-0000000001", "task-0000000000"}
 	for most := range 5 {
 		if got := assignedOf(ids, assignments, most); !slices.Equal(got, want[:min(most, 3)]) {

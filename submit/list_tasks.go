@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -137,12 +138,12 @@ func (c *Client) Tasks(ctx context.Context, q Query) (Listing, error) {
 
 // iteratorFor returns an iterator over the newest tasks or, in a search by name, over the tasks
 // that may have that name. It also returns the total number of tasks.
-func (c *Client) iteratorFor(ctx context.Context, s *coordinator.Session, q Query) (left *taskIterator, total int, assignments map[task.ID]assignment, err error) {
+func (c *Client) iteratorFor(ctx context.Context, s *coordinator.Session, q Query) (left *taskIterator, total int, assignments taskstore.Assignments, err error) {
 	ids, own, err := newest(ctx, s, 2*max(q.Limit, maxScan), q.Before)
 	if err != nil {
 		return nil, 0, nil, err
 	}
-	if assignments, err = readRunning(ctx, s); err != nil {
+	if assignments, err = taskstore.AllAssignments(ctx, s); err != nil {
 		return nil, 0, nil, err
 	}
 	if found, ok := c.master.findByName(ctx, s, q.Name, shortQueryTimeout); ok {
@@ -175,14 +176,15 @@ func (c *Client) list(ctx context.Context, s *coordinator.Session, q Query) (Lis
 		}
 	}
 	c.newProgressCache().fill(ctx, assignments, l.Tasks)
-	return l.Listing, readLast(ctx, s, l.Tasks)
+	l.Tasks, err = readLast(ctx, s, l.Tasks)
+	return l.Listing, err
 }
 
 // A lister builds a Listing from tasks that are read newest first.
 type lister struct {
 	Listing
 	q           Query
-	assignments map[task.ID]assignment
+	assignments taskstore.Assignments
 	retried     retryIndex
 	bytes       int     // the approximate size of the listed tasks
 	last        task.ID // the last task examined before the page was full
@@ -271,7 +273,7 @@ func (l *lister) readAssigned(ctx context.Context, s *coordinator.Session, older
 // countLive counts the tasks that have not moved to the history.
 func countLive(tasks []Task) (n int) {
 	for _, t := range tasks {
-		if t.source == inTasks {
+		if t.source == taskstore.Live {
 			n++
 		}
 	}
@@ -280,7 +282,7 @@ func countLive(tasks []Task) (n int) {
 
 // assignedOf returns the tasks in ids that are assigned to workers, in order. The "most" parameter
 // limits the length of the result.
-func assignedOf(ids []task.ID, assignments map[task.ID]assignment, most int) (assigned []task.ID) {
+func assignedOf(ids []task.ID, assignments taskstore.Assignments, most int) (assigned []task.ID) {
 	for _, id := range ids {
 		if len(assigned) == most {
 			break
@@ -300,7 +302,7 @@ const maxListed = 50_000
 // it usually returns only the IDs of the last n tasks created, some of which may have been deleted.
 // If the "before" parameter is set, that task and all newer tasks are omitted.
 func newest(ctx context.Context, s *coordinator.Session, n int, before task.ID) (ids []task.ID, total int, err error) {
-	next, stat, err := readCounter(ctx, s)
+	next, stat, err := taskstore.Counter(ctx, s)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -329,7 +331,7 @@ func lastCreated(next task.Seq, n int) []task.ID {
 
 // withAssigned extends ids, a list of the newest tasks, with the older tasks that are assigned to
 // workers.
-func withAssigned(ids []task.ID, assignments map[task.ID]assignment) []task.ID {
+func withAssigned(ids []task.ID, assignments taskstore.Assignments) []task.ID {
 	last := ids[len(ids)-1]
 	var older []string
 	for id := range assignments {
@@ -352,7 +354,7 @@ func (c *Client) All(ctx context.Context, q Query) iter.Seq2[Task, error] {
 		var (
 			in          *generation
 			left        *taskIterator
-			assignments map[task.ID]assignment
+			assignments taskstore.Assignments
 			read        time.Time // when the assignments were read
 		)
 		err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
@@ -380,7 +382,7 @@ func (c *Client) All(ctx context.Context, q Query) iter.Seq2[Task, error] {
 					return ErrGone
 				}
 				if time.Since(read) > maxAssignmentsAge {
-					if assignments, err = readRunning(ctx, s); err != nil {
+					if assignments, err = taskstore.AllAssignments(ctx, s); err != nil {
 						return err
 					}
 					read = time.Now()
@@ -401,7 +403,8 @@ func (c *Client) All(ctx context.Context, q Query) iter.Seq2[Task, error] {
 					return nil
 				}
 				progress.fill(ctx, assignments, tasks)
-				return readLast(ctx, s, tasks)
+				tasks, err = readLast(ctx, s, tasks)
+				return err
 			})
 			for _, t := range tasks {
 				if err == nil && !yield(t, nil) {
@@ -418,7 +421,7 @@ func (c *Client) All(ctx context.Context, q Query) iter.Seq2[Task, error] {
 // candidates returns the tasks to examine for q, newest first, and the current assignments. It
 // returns all tasks, unless q matches only assigned tasks or the master's name index narrows the
 // search.
-func (c *Client) candidates(ctx context.Context, s *coordinator.Session, q Query) ([]task.ID, map[task.ID]assignment, error) {
+func (c *Client) candidates(ctx context.Context, s *coordinator.Session, q Query) ([]task.ID, taskstore.Assignments, error) {
 	ofWorkers := len(q.States) > 0 && !slices.ContainsFunc(q.States, func(state string) bool {
 		return state != StateAssigned && state != StateRunning && state != StateCancelling
 	})
@@ -426,7 +429,7 @@ func (c *Client) candidates(ctx context.Context, s *coordinator.Session, q Query
 	if !ofWorkers {
 		ids, ok := c.master.findByName(ctx, s, q.Name, longQueryTimeout)
 		if ok {
-			assignments, err := readRunning(ctx, s)
+			assignments, err := taskstore.AllAssignments(ctx, s)
 			return ids, assignments, err
 		}
 		var err error
@@ -434,7 +437,7 @@ func (c *Client) candidates(ctx context.Context, s *coordinator.Session, q Query
 			return nil, nil, err
 		}
 	}
-	assignments, err := readRunning(ctx, s)
+	assignments, err := taskstore.AllAssignments(ctx, s)
 	if ofWorkers {
 		for id := range maps.Keys(assignments) {
 			names = append(names, string(id))

@@ -8,12 +8,15 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/direct"
+	"github.com/mwqueue/mw/internal/policy/placement"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -22,6 +25,8 @@ import (
 type masterClient struct {
 	servers []string // the coordination servers; used to guess the master's address
 	log     zerolog.Logger
+
+	timedOut atomic.Pointer[time.Time] // when a shortcut last timed out
 }
 
 // query sends a GET request to the active or most recent master, and decodes the JSON response.
@@ -53,6 +58,35 @@ func (m *masterClient) query(ctx context.Context, s *coordinator.Session, path s
 	return json.NewDecoder(resp.Body).Decode(response)
 }
 
+// shortcut sends a query whose response only saves reads, and reports whether it succeeded. After a timeout, it
+// sends no query for a while, because a firewall may block the master's port.
+func (m *masterClient) shortcut(ctx context.Context, s *coordinator.Session, path string, response any) bool {
+	const pause = 10 * time.Second
+	if at := m.timedOut.Load(); at != nil && time.Since(*at) < pause {
+		return false
+	}
+	asking, cancel := context.WithTimeout(ctx, shortQueryTimeout)
+	defer cancel()
+	err := m.query(asking, s, path, response)
+	if asking.Err() != nil && ctx.Err() == nil {
+		m.timedOut.Store(new(time.Now()))
+	}
+	return err == nil
+}
+
+// holders is the [taskstore.Locator] of a client. Without IDs, or with too many for a URL, it returns all workers.
+func (m *masterClient) holders(ctx context.Context, s *coordinator.Session, ids []task.ID) (workers []placement.Worker, ok bool) {
+	const maxIDs = 2000
+	query := make(url.Values)
+	if len(ids) <= maxIDs {
+		for _, id := range ids {
+			query.Add("task", string(id))
+		}
+	}
+	ok = m.shortcut(ctx, s, "/holders?"+query.Encode(), &workers)
+	return workers, ok && workers != nil
+}
+
 // errUnsupportedQuery reports that the master is too old to have the requested endpoint.
 var errUnsupportedQuery = errors.New("the master does not support this query")
 
@@ -75,7 +109,7 @@ func (m *masterClient) findByName(ctx context.Context, s *coordinator.Session, n
 	if name == "" {
 		return nil, false
 	}
-	next, stat, err := readCounter(ctx, s)
+	next, stat, err := taskstore.Counter(ctx, s)
 	if err != nil || stat.NumChildren <= 2*newestTasks {
 		return nil, false
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/record/keylimit"
-	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -23,7 +23,7 @@ type Outlook struct {
 	Leads   bool       // there is an active master
 	Workers []Worker   // all workers
 	Queue   task.Queue // the settings of the task's queue
-	After   []Task     // a subset of the unfinished dependencies; only the first has its Last field set
+	After   []Task     // a subset of the unfinished dependencies
 
 	// Others holds the assigned tasks that affect whether a worker has capacity for this task.
 	Others map[task.ID]Task
@@ -50,40 +50,67 @@ type Outlook struct {
 // Outlook returns the scheduling diagnosis for a task. The error wraps [ErrNoTask] if the task does
 // not exist.
 func (c *Client) Outlook(ctx context.Context, id task.ID) (Outlook, error) {
-	o, err := c.readOutlook(ctx, id)
-	if err == nil && o.waits() && o.isOnWorker() { // the task may have been assigned between the reads
-		return c.readOutlook(ctx, id)
-	}
+	o, _, err := c.inspect(ctx, id, fullDiagnosis)
 	return o, err
 }
 
-// readOutlook reads a task, and then the cluster state for its diagnosis.
-func (c *Client) readOutlook(ctx context.Context, id task.ID) (Outlook, error) {
-	t, _, err := c.Task(ctx, id)
-	if err != nil {
-		return Outlook{}, err
+// A diagnosisDepth selects how much of the cluster's state is read for a task.
+type diagnosisDepth uint8
+
+const (
+	noDiagnosis    diagnosisDepth = iota
+	briefDiagnosis                // only for a waiting task, with a number of requests that is bounded on any cluster
+	fullDiagnosis                 // reads every worker, and all assigned tasks that matter
+)
+
+// diagnose loads a task into o, together with the cluster state that the depth selects.
+func (c *Client) diagnose(ctx context.Context, s *coordinator.Session, id task.ID, depth diagnosisDepth, o *Outlook) (taskstore.Snapshot, error) {
+	t, err := c.loadInto(ctx, s, id, o)
+	if err != nil || depth == noDiagnosis || depth == briefDiagnosis && !o.waits() {
+		return t, err
 	}
-	o := Outlook{Task: t, Running: -1, Before: -1}
-	err = c.withSession(ctx, func(s *coordinator.Session) error {
-		if err := o.readCluster(ctx, s); err != nil || !o.waits() {
-			return err
-		}
-		if err := cmp.Or(c.master.readQueue(ctx, s, &o), c.master.readLimitsOf(ctx, s, &o), o.readDependencies(ctx, s, &c.index.retries), o.readWorkflow(ctx, s, &c.index.retries), o.readDeclines(ctx, s)); err != nil {
-			return err
-		}
-		var others []task.ID
-		for _, w := range o.Workers {
-			if o.needsTasksOf(w) {
-				others = append(others, w.Assigned...)
-			}
-		}
-		c.master.readPosition(ctx, s, &o)
-		return o.readOthers(ctx, s, others)
-	})
-	if err != nil {
-		return Outlook{}, fmt.Errorf("submit: find out why %s is waiting: %w", id, err)
+	if err := c.readCluster(ctx, s, depth, o); err != nil {
+		return t, err
 	}
-	return o, nil
+	if o.waits() && o.isOnWorker() { // the task must not appear to wait for its own slot
+		t, err = c.loadInto(ctx, s, id, o)
+	}
+	if err != nil || !o.waits() {
+		return t, err
+	}
+	if err := c.readObstacles(ctx, s, t, o); err != nil {
+		return t, err
+	}
+	c.master.readPosition(ctx, s, o)
+	var others []task.ID
+	for _, w := range o.Workers {
+		if o.needsTasksOf(w) {
+			others = append(others, w.Assigned...)
+		}
+	}
+	if depth == briefDiagnosis && len(o.Workers) > taskstore.FewWorkers && len(others) > maxOthers {
+		_, err = o.readUntilFit(ctx, s, maxOthers)
+		return t, err
+	}
+	return t, o.readOthers(ctx, s, others)
+}
+
+// loadInto loads a task with its assignment and attempts, and makes it the subject of o.
+func (c *Client) loadInto(ctx context.Context, s *coordinator.Session, id task.ID, o *Outlook) (taskstore.Snapshot, error) {
+	t, err := taskstore.LoadAssigned(ctx, s, c.master.holders, id, taskstore.Parts{Attempts: taskstore.AllAttempts})
+	o.setTask(t)
+	return t, err
+}
+
+// setTask makes a task the subject of o. It keeps only the cluster state.
+func (o *Outlook) setTask(t taskstore.Snapshot) {
+	*o = Outlook{Task: newTask(t), Leads: o.Leads, Workers: o.Workers, Others: o.Others, Running: -1, Before: -1}
+	o.declined = declinesOf(t.Attempts)
+}
+
+// readObstacles reads the queue, the limits, the dependencies and the workflow of a waiting task.
+func (c *Client) readObstacles(ctx context.Context, s *coordinator.Session, t taskstore.Snapshot, o *Outlook) error {
+	return cmp.Or(c.master.readQueue(ctx, s, o), c.master.readLimitsOf(ctx, s, o), c.readDependencies(ctx, s, o), c.readWorkflow(ctx, s, t, o))
 }
 
 // isOnWorker reports whether the task is among the assignments in o.Workers. For a task that was read
@@ -111,11 +138,21 @@ func (m *masterClient) readPosition(ctx context.Context, s *coordinator.Session,
 	}
 }
 
-func (o *Outlook) readCluster(ctx context.Context, s *coordinator.Session) (err error) {
+// readCluster reads the master and the workers. A brief diagnosis gets the workers of a large cluster from the master.
+func (c *Client) readCluster(ctx context.Context, s *coordinator.Session, depth diagnosisDepth, o *Outlook) (err error) {
 	o.Others = make(map[task.ID]Task)
-	if _, o.Leads, err = s.Exists(ctx, task.MasterPath); err == nil {
-		o.Workers, err = readWorkers(ctx, s)
+	if _, o.Leads, err = s.Exists(ctx, task.MasterPath); err != nil {
+		return err
 	}
+	if depth == briefDiagnosis && taskstore.HasManyWorkers(ctx, s) {
+		if states, ok := c.master.holders(ctx, s, nil); ok {
+			for _, state := range states {
+				o.Workers = append(o.Workers, newWorker(state))
+			}
+			return nameElements(ctx, s, o.Workers)
+		}
+	}
+	o.Workers, err = readWorkers(ctx, s)
 	return err
 }
 
@@ -154,10 +191,7 @@ func (o *Outlook) readOthers(ctx context.Context, s *coordinator.Session, ids []
 	for _, id := range ids {
 		entries[taskOf(id)] = append(entries[taskOf(id)], id)
 	}
-	tasks, err := readTasks(ctx, s, slices.SortedFunc(maps.Keys(entries), task.CompareIDs), nil)
-	if err == nil {
-		err = readLast(ctx, s, tasks)
-	}
+	tasks, err := loadTasks(ctx, s, slices.SortedFunc(maps.Keys(entries), task.CompareIDs), nil, withLast)
 	for _, t := range tasks {
 		for _, id := range entries[t.ID] {
 			o.Others[id] = t
@@ -203,43 +237,31 @@ func (c *Client) WaitsFor(ctx context.Context, ids ...task.ID) (Reason, error) {
 	var found Reason
 	err := c.withSession(ctx, func(s *coordinator.Session) error {
 		found = Reason{}
-		assignments, err := readAssignments(ctx, s)
+		ids = ids[:min(len(ids), maxExplained)]
+		assignments, err := taskstore.Locate(ctx, s, c.master.holders, ids)
 		if err != nil {
 			return err
 		}
-		o, others := Outlook{Before: -1}, maxOthers
-		for _, id := range ids[:min(len(ids), maxExplained)] {
-			if assignments[id].instance != "" {
+		o, others := Outlook{}, maxOthers
+		for _, id := range ids {
+			if assignments[id].Instance != "" {
 				continue
 			}
-			t, err := readTask(ctx, s, id, assignment{})
-			if errors.Is(err, ErrNoTask) {
-				continue
+			t, err := taskstore.Load(ctx, s, id, taskstore.Parts{Attempts: maxDeclines})
+			o.setTask(t)
+			if o.waits() && o.Workers == nil {
+				err = c.readCluster(ctx, s, briefDiagnosis, &o)
 			}
-			if err != nil {
+			if err == nil && o.waits() && o.isOnWorker() {
+				t, err = c.loadInto(ctx, s, id, &o)
+			}
+			if err != nil && !errors.Is(err, ErrNoTask) {
 				return err
 			}
-			one := []Task{t}
-			if err := readLast(ctx, s, one); err != nil {
-				return err
-			}
-			if o.Task, o.Reserved, o.place = one[0], "", (placement.Report{}); !o.waits() {
+			if !o.waits() {
 				continue
 			}
-			if o.Workers == nil {
-				if err := o.readCluster(ctx, s); err != nil {
-					return err
-				}
-			}
-			if o.isOnWorker() {
-				if assignments, err = readAssignments(ctx, s); err != nil {
-					return err
-				}
-				if o.Task.Spec.Nodes <= 1 || assignments[id].instance != "" {
-					continue
-				}
-			}
-			if err := cmp.Or(c.master.readQueue(ctx, s, &o), c.master.readLimitsOf(ctx, s, &o), o.readDependencies(ctx, s, &c.index.retries), o.readWorkflow(ctx, s, &c.index.retries), o.readDeclines(ctx, s)); err != nil {
+			if err := c.readObstacles(ctx, s, t, &o); err != nil {
 				return err
 			}
 			if others, err = o.readUntilFit(ctx, s, others); err != nil {
@@ -269,8 +291,7 @@ func (c *Client) Obstacle(ctx context.Context, ids ...task.ID) (Obstacle, error)
 
 // readDependencies stores unfinished dependencies of the task in o.After. It reads the dependencies
 // in chunks, and stops after the first chunk that contains an unfinished dependency.
-func (o *Outlook) readDependencies(ctx context.Context, s *coordinator.Session, retries *lookup.Finder) error {
-	o.After, o.incomplete = nil, ""
+func (c *Client) readDependencies(ctx context.Context, s *coordinator.Session, o *Outlook) error {
 	if len(o.Task.Spec.Before()) == 0 || o.Task.Attempts > 0 {
 		return nil
 	}
@@ -283,26 +304,23 @@ func (o *Outlook) readDependencies(ctx context.Context, s *coordinator.Session, 
 	for _, a := range o.Task.Spec.After {
 		ids = append(ids, a.Task)
 	}
-	return o.readUnfinished(ctx, s, retries, ids)
+	return c.readUnfinished(ctx, s, o, ids)
 }
 
 // readUnfinished stores the unfinished tasks among ids in o.After, as described for readDependencies.
-func (o *Outlook) readUnfinished(ctx context.Context, s *coordinator.Session, retries *lookup.Finder, ids []task.ID) error {
-	assignments, err := readRunning(ctx, s)
-	if err != nil {
-		return err
-	}
+func (c *Client) readUnfinished(ctx context.Context, s *coordinator.Session, o *Outlook, ids []task.ID) error {
 	for some := range slices.Chunk(ids, 4*readsInFlight) {
-		tasks, err := readTasks(ctx, s, some, assignments)
+		tasks, err := readTasks(ctx, s, some, nil)
 		if err != nil {
 			return err
 		}
-		if err := o.replaceWithRetries(ctx, s, retries, tasks, assignments); err != nil {
-			return err
+		unfinished, err := o.awaited(ctx, s, &c.index.retries, tasks)
+		if err == nil {
+			tasks, err = c.locateTasks(ctx, s, unfinished)
 		}
 		o.After = slices.DeleteFunc(tasks, func(t Task) bool { return !t.Ended.IsZero() })
-		if len(o.After) > 0 {
-			return readLast(ctx, s, o.After[:1])
+		if err != nil || len(o.After) > 0 {
+			return err
 		}
 	}
 	return nil

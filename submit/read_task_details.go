@@ -5,13 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -56,17 +54,8 @@ type Task struct {
 	// Assigned is when the task was assigned to its current worker. Only a [Monitor] sets it.
 	Assigned time.Time
 
-	source taskSource
+	source taskstore.Place
 }
-
-// A taskSource records where a task was found.
-type taskSource uint8
-
-const (
-	notFound  taskSource = iota // not read yet, or deleted
-	inTasks                     // in /tasks
-	inHistory                   // in the history, which keeps only the last attempt
-)
 
 // Retried reports whether the task finished unsuccessfully and was resubmitted.
 func (t Task) Retried() bool {
@@ -83,54 +72,41 @@ type Attempt struct {
 // Task returns one task and its finished attempts, oldest first. For a task in the history, only
 // the last attempt is available. The error wraps [ErrNoTask] if the task does not exist.
 func (c *Client) Task(ctx context.Context, id task.ID) (Task, []Attempt, error) {
-	var t Task
-	var attempts []Attempt
-	err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
-		for range maxTaskReads {
-			t, attempts, err = c.readWithAttempts(ctx, s, id)
-			if err != nil || len(attempts) == 0 || attempts[len(attempts)-1].Number == t.Attempts {
-				break
-			}
-		}
-		return err
-	})
-	if err != nil {
-		return Task{}, nil, fmt.Errorf("submit: %s: %w", id, err)
-	}
-	if n := len(attempts); n > 0 {
-		t.setLast(attempts[n-1].Attempt, attempts[n-1].Recorded)
-		t.Worker = cmp.Or(t.Worker, t.Last.Worker)
-	}
-	return t, attempts, nil
+	o, attempts, _, err := c.Inspect(ctx, id, false)
+	return o.Task, attempts, err
 }
 
-// maxTaskReads limits how often [Client.Task] reads a task whose attempts change during the read.
-const maxTaskReads = 3
+// Inspect returns a task, its finished attempts and its current attempt, all from one snapshot. If "diagnose" is true
+// and the task is waiting, the Outlook also has what [Outlook.Reasons] needs. Inspect is for mw's own packages.
+func (c *Client) Inspect(ctx context.Context, id task.ID, diagnose bool) (Outlook, []Attempt, Current, error) {
+	depth := noDiagnosis
+	if diagnose {
+		depth = briefDiagnosis
+	}
+	o, t, err := c.inspect(ctx, id, depth)
+	var attempts []Attempt
+	for _, a := range t.Attempts {
+		attempts = append(attempts, Attempt{a.Number, a.Recorded, a.Attempt})
+	}
+	return o, attempts, Current(t.Current), err
+}
 
-// readWithAttempts reads a task and then its finished attempts.
-func (c *Client) readWithAttempts(ctx context.Context, s *coordinator.Session, id task.ID) (t Task, attempts []Attempt, err error) {
-	assignments, err := readRunning(ctx, s)
+// inspect implements [Client.Inspect] and [Client.Outlook].
+func (c *Client) inspect(ctx context.Context, id task.ID, depth diagnosisDepth) (o Outlook, t taskstore.Snapshot, err error) {
+	err = c.withSession(ctx, func(s *coordinator.Session) (err error) {
+		o = Outlook{}
+		if t, err = c.diagnose(ctx, s, id, depth, &o); err != nil {
+			return err
+		}
+		one := []Task{o.Task}
+		c.newProgressCache().fill(ctx, taskstore.Assignments{id: t.Assignment}, one)
+		o.Task = one[0]
+		return o.Task.readHook(ctx, s)
+	})
 	if err != nil {
-		return Task{}, nil, err
+		return Outlook{}, taskstore.Snapshot{}, fmt.Errorf("submit: %s: %w", id, err)
 	}
-	t, err = readTask(ctx, s, id, assignments[id])
-	if err == nil {
-		err = t.deriveWorkflowState(ctx, s, assignments)
-	}
-	if err == nil {
-		attempts, err = readAttempts(ctx, s, id)
-	}
-	if errors.Is(err, ErrNoTask) {
-		t, attempts, err = readFinished(ctx, s, id)
-	}
-	if err == nil && t.Spec.Array != nil && t.source == inTasks {
-		err = readElements(ctx, s, &t)
-	}
-	if err == nil {
-		c.newProgressCache().fillOne(ctx, assignments, &t)
-		err = t.readHook(ctx, s)
-	}
-	return t, attempts, err
+	return o, t, nil
 }
 
 // Specs returns the given tasks with their specs, in the order of ids, without reading their
@@ -157,249 +133,110 @@ func (t Task) Starts() time.Time {
 	return at
 }
 
-// readTasks reads the given tasks in order, without their attempts. It omits tasks that no longer
-// exist.
-func readTasks(ctx context.Context, s *coordinator.Session, ids []task.ID, assignments map[task.ID]assignment) ([]Task, error) {
-	tasks := make([]Task, len(ids))
-	for i, id := range ids {
-		tasks[i].ID = id
+// newTask returns the view of a snapshot. The view of a task that is gone has only an ID.
+func newTask(from taskstore.Snapshot) Task {
+	t := Task{
+		ID: from.ID, Spec: from.Spec, SpecGone: from.SpecGone, Submitted: from.Submitted, Ended: from.Ended,
+		Attempts: from.LastNumber, Elements: from.Counts, source: from.Place,
 	}
-	return readEach(ctx, s, tasks, assignments)
-}
-
-// readEach is like readTasks, but does not reread the entries that came from the history.
-func readEach(ctx context.Context, s *coordinator.Session, tasks []Task, assignments map[task.ID]assignment) ([]Task, error) {
-	var live []*Task
-	for i := range tasks {
-		if tasks[i].source != inHistory {
-			live = append(live, &tasks[i])
-		}
-	}
-	for i, err := range readStates(ctx, s, live, assignments) {
-		switch t := live[i]; {
-		case errors.Is(err, ErrNoTask):
-			*t = Task{ID: t.ID}
-		case errors.Is(err, coordinator.ErrNoAuth): // one unreadable task must not fail the whole listing
-			*t = Task{ID: t.ID, State: StateUnreadable, Worker: assignments[t.ID].instance, source: inTasks}
-		case err != nil:
-			return nil, err
-		}
-	}
-	g, reading := errgroup.WithContext(ctx)
-	g.SetLimit(readsInFlight)
-	for _, t := range live {
-		if t.Spec.Workflow == nil {
-			continue
-		}
-		g.Go(func() error {
-			err := t.deriveWorkflowState(reading, s, assignments)
-			if errors.Is(err, coordinator.ErrNoAuth) {
-				*t, err = Task{ID: t.ID, State: StateUnreadable, source: inTasks}, nil
-			}
-			return err
-		})
-	}
-	if err := g.Wait(); err != nil {
-		return nil, err
-	}
-	if err := fillFinished(ctx, s, tasks); err != nil {
-		return nil, err
-	}
-	return slices.DeleteFunc(tasks, func(t Task) bool { return t.source == notFound }), nil
-}
-
-// readTask reads a task and its status, but not its attempts.
-func readTask(ctx context.Context, s *coordinator.Session, id task.ID, has assignment) (Task, error) {
-	t := Task{ID: id}
-	err := readStates(ctx, s, []*Task{&t}, map[task.ID]assignment{id: has})[0]
-	return t, err
-}
-
-// readStates is like readTask for several tasks, of which only the IDs need to be set. It returns one
-// error per task. It sends three batches of reads: the tasks, their children, and the statuses or holds.
-func readStates(ctx context.Context, s *coordinator.Session, tasks []*Task, assignments map[task.ID]assignment) []error {
-	errs := make([]error, len(tasks))
-	var specs, lists, states readBatch
-	for i, t := range tasks {
-		specs.add(i, coordinator.ReadData(task.Path(t.ID)))
-	}
-	for i, got := range specs.send(ctx, s) {
-		t := tasks[i]
-		if errs[i] = t.setSpec(got, assignments[t.ID]); errs[i] == nil && got.Stat.NumChildren > 0 {
-			lists.add(i, coordinator.ReadChildren(task.Path(t.ID)))
-		}
-	}
-	isFinished := make([]bool, len(tasks))
-	for i, got := range lists.send(ctx, s) {
-		t := tasks[i]
-		t.Attempts, isFinished[i] = task.LastAttempt(got.Names), slices.Contains(got.Names, task.StatusName)
-		switch {
-		case errors.Is(got.Err, coordinator.ErrNoNode):
-			errs[i] = ErrNoTask
-		case got.Err != nil:
-			errs[i] = got.Err
-		case isFinished[i]:
-			states.add(i, coordinator.ReadData(task.StatusPath(t.ID)))
-		case assignments[t.ID].instance == "" && slices.Contains(got.Names, task.HeldName):
-			states.add(i, coordinator.ReadData(task.HeldPath(t.ID)))
-		}
-	}
-	for i, got := range states.send(ctx, s) {
-		if isFinished[i] {
-			errs[i] = tasks[i].setStatus(got)
-		} else {
-			errs[i] = tasks[i].setHeld(got)
-		}
-	}
-	return errs
-}
-
-// A readBatch collects reads, each of which belongs to a position in a list of tasks.
-type readBatch struct {
-	positions []int
-	reads     []coordinator.Read
-}
-
-func (b *readBatch) add(position int, r coordinator.Read) {
-	b.positions, b.reads = append(b.positions, position), append(b.reads, r)
-}
-
-// send performs the reads, and yields each result with its position.
-func (b *readBatch) send(ctx context.Context, s *coordinator.Session) iter.Seq2[int, coordinator.Got] {
-	return func(yield func(int, coordinator.Got) bool) {
-		for i, got := range s.ReadEach(ctx, b.reads) {
-			if !yield(b.positions[i], got) {
-				return
-			}
-		}
-	}
-}
-
-// setSpec initializes a task from its znode and its assignment.
-func (t *Task) setSpec(got coordinator.Got, has assignment) (err error) {
-	*t = Task{ID: t.ID, State: StateWaiting, Worker: has.instance, Submitted: got.Stat.Ctime, source: inTasks}
-	if errors.Is(got.Err, coordinator.ErrNoNode) {
-		return ErrNoTask
-	}
-	if got.Err != nil {
-		return got.Err
-	}
-	if t.Spec, err = task.ParseSpec(got.Bytes); err != nil {
-		t.Spec = task.Spec{Shell: string(got.Bytes)}
-	}
-	if t.Spec.Array != nil {
-		t.Worker = ""
+	a := from.Assignment
+	if t.Spec.Array == nil && t.Spec.Workflow == nil {
+		t.Worker = a.Instance
 	}
 	switch {
-	case has.cancelling:
+	case from.Place == taskstore.Gone:
+	case from.Denied != nil:
+		t.State = StateUnreadable
+	case from.IsFinished():
+		t.State = string(from.Status)
+	case a.Cancelling:
 		t.State = StateCancelling
-	case has.instance != "":
-		t.State, t.Running, t.ElementsRunning = StateAssigned, has.running, has.elements
-	case t.Spec.Held:
+	case a.Instance != "":
+		t.State, t.Running, t.ElementsRunning = StateAssigned, a.Running, a.Elements
+	case from.Held:
 		t.State = StateHeld
+	default:
+		t.State = StateWaiting
 	}
-	return nil
+	t.setLast(from.Last())
+	return t
 }
 
-// setStatus applies a finished task's status znode.
-func (t *Task) setStatus(got coordinator.Got) error {
-	if errors.Is(got.Err, coordinator.ErrNoNode) {
-		return ErrNoTask
+func (t Task) isGone() bool { return t.source == taskstore.Gone }
+
+// withLast selects a snapshot with the last attempt.
+var withLast = taskstore.Parts{Attempts: 1}
+
+// loadTasks returns the views of the given tasks, in order. It omits tasks that are gone.
+func loadTasks(ctx context.Context, s *coordinator.Session, ids []task.ID, assignments taskstore.Assignments, parts taskstore.Parts) ([]Task, error) {
+	snapshots, err := taskstore.LoadEach(ctx, s, ids, parts)
+	if err != nil {
+		return nil, err
 	}
-	t.State, t.Running, t.ElementsRunning, t.Ended = string(task.ParseStatus(got.Bytes)), false, 0, got.Stat.Ctime
-	return got.Err
+	tasks := make([]Task, len(snapshots))
+	for i := range snapshots {
+		if err := assignments.Attach(ctx, s, &snapshots[i], parts); err != nil {
+			return nil, err
+		}
+		tasks[i] = newTask(snapshots[i])
+	}
+	return slices.DeleteFunc(tasks, Task.isGone), nil
 }
 
-// setHeld sets StateHeld or StateWaiting according to a waiting task's hold znode.
-func (t *Task) setHeld(got coordinator.Got) error {
-	t.State = StateWaiting
-	if errors.Is(got.Err, coordinator.ErrNoNode) { // the hold is being changed, or the task has moved to the history
-		return nil
+// locateTasks returns the views of the given tasks with their workers and last attempts. It omits tasks that are gone.
+func (c *Client) locateTasks(ctx context.Context, s *coordinator.Session, ids []task.ID) ([]Task, error) {
+	assignments, err := taskstore.Locate(ctx, s, c.master.holders, ids)
+	if err != nil {
+		return nil, err
 	}
-	if got.Err == nil && task.ParseHeld(got.Bytes) {
-		t.State = StateHeld
+	tasks, err := loadTasks(ctx, s, ids, assignments, withLast)
+	for i, t := range tasks {
+		if t.Spec.Workflow != nil && t.Ended.IsZero() { // its state depends on the assignments of its steps
+			whole, err := taskstore.LoadAssigned(ctx, s, c.master.holders, t.ID, withLast)
+			if err != nil && !errors.Is(err, ErrNoTask) {
+				return nil, err
+			}
+			tasks[i] = newTask(whole)
+		}
 	}
-	return got.Err
+	return slices.DeleteFunc(tasks, Task.isGone), err
+}
+
+// readTasks is like loadTasks, but reads no attempts.
+func readTasks(ctx context.Context, s *coordinator.Session, ids []task.ID, assignments taskstore.Assignments) ([]Task, error) {
+	return loadTasks(ctx, s, ids, assignments, taskstore.Parts{})
 }
 
 // setLast stores the last attempt, and derives the retry time from the time at which the attempt
 // was recorded.
-func (t *Task) setLast(a task.Attempt, recorded time.Time) {
-	t.Last = a
+func (t *Task) setLast(a taskstore.Attempt) {
+	t.Last, t.Worker = a.Attempt, cmp.Or(t.Worker, a.Worker)
 	if t.State == StateWaiting && a.Again > 0 && !t.Spec.OverridesBackoff(t.Attempts) {
-		t.Again = recorded.Add(time.Duration(a.Again))
+		t.Again = a.Recorded.Add(time.Duration(a.Again))
 	}
 }
 
-// readLast fills in the last attempt of each task that has one.
-func readLast(ctx context.Context, s *coordinator.Session, tasks []Task) error {
-	var attempts readBatch
+// readLast adds the last attempts to the tasks that a listing has selected. It omits tasks that are gone by then.
+func readLast(ctx context.Context, s *coordinator.Session, tasks []Task) ([]Task, error) {
+	var ids []taskstore.AttemptID
+	var owners []*Task
 	for i := range tasks {
-		if t := &tasks[i]; t.Attempts > 0 && t.source != inHistory {
-			attempts.add(i, coordinator.ReadData(task.AttemptPath(t.ID, t.Attempts)))
+		if t := &tasks[i]; t.Attempts > 0 && t.source == taskstore.Live {
+			ids, owners = append(ids, taskstore.AttemptID{Task: t.ID, Number: t.Attempts}), append(owners, t)
 		}
 	}
-	var moved []*Task // to the history, in the meantime
-	for i, got := range attempts.send(ctx, s) {
-		t := &tasks[i]
-		t.setLast(task.ParseAttempt(got.Bytes), got.Stat.Ctime)
-		t.Worker = cmp.Or(t.Worker, t.Last.Worker)
-		if errors.Is(got.Err, coordinator.ErrNoNode) {
-			moved = append(moved, t)
-		} else if err := ignoreUnreadable(got.Err); err != nil {
-			return err
-		}
-	}
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(readsInFlight)
-	for i := range tasks {
-		if t := &tasks[i]; t.source == inTasks && t.Spec.Array != nil {
-			g.Go(func() error { return readElements(ctx, s, t) })
-		}
-	}
-	for _, t := range moved {
-		g.Go(func() error {
-			f, err := findFinished(ctx, s, t.ID)
-			if errors.Is(err, ErrNoTask) {
-				return nil
+	attempts, err := taskstore.Attempts(ctx, s, ids)
+	for i, a := range attempts {
+		if a.Number == 0 { // the task has left /tasks, or the attempt is unreadable
+			now, err := taskstore.LoadEach(ctx, s, []task.ID{ids[i].Task}, withLast)
+			if err != nil {
+				return tasks, err
 			}
-			t.Last, t.Worker = f.Last, cmp.Or(t.Worker, f.Last.Worker)
-			return err
-		})
-	}
-	return g.Wait()
-}
-
-// readAttempts reads all finished attempts of a task, oldest first. It returns [ErrNoTask] if the
-// task is not in /tasks.
-func readAttempts(ctx context.Context, s *coordinator.Session, id task.ID) ([]Attempt, error) {
-	names, _, err := s.Children(ctx, task.Path(id))
-	if errors.Is(err, coordinator.ErrNoNode) {
-		err = ErrNoTask
-	}
-	if err != nil {
-		return nil, err
-	}
-	var attempts []Attempt
-	for _, name := range names {
-		n, ok := task.AttemptNumber(name)
-		if !ok {
-			continue
+			a, owners[i].source = now[0].Last(), now[0].Place
 		}
-		data, stat, err := s.Get(ctx, task.AttemptPath(id, n))
-		if errors.Is(err, coordinator.ErrNoNode) {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		attempts = append(attempts, Attempt{Number: n, Recorded: stat.Ctime, Attempt: task.ParseAttempt(data)})
+		owners[i].setLast(a)
 	}
-	if len(attempts) == 0 && task.LastAttempt(names) > 0 {
-		return nil, ErrNoTask // the task was removed after its attempts were listed
-	}
-	slices.SortFunc(attempts, func(a, b Attempt) int { return a.Number - b.Number })
-	return attempts, nil
+	return slices.DeleteFunc(tasks, Task.isGone), err
 }
 
 // readHook sets t.Hook for a finished task that may have triggered a hook.
@@ -418,7 +255,7 @@ func (t *Task) readHook(ctx context.Context, s *coordinator.Session) error {
 // findHook returns the hook task that was submitted when the given task finished. It searches by
 // submit time, because a hook is created in the same transaction as the finished task's status.
 func findHook(ctx context.Context, s *coordinator.Session, of task.Seq, ended time.Time) (task.ID, error) {
-	next, _, err := readCounter(ctx, s)
+	next, _, err := taskstore.Counter(ctx, s)
 	if err != nil || of.Compare(next) >= 0 {
 		return "", err
 	}

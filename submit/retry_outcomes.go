@@ -17,13 +17,7 @@ import (
 
 // Retries returns the reader of retry outcomes that mw's own packages use. It is not meant for users.
 func (c *Client) Retries() lookup.Client {
-	return lookup.Client{Finder: &c.index.retries, WithSession: func(ctx context.Context, read func(*coordinator.Session) error) error {
-		err := c.withSession(ctx, read)
-		if errors.Is(err, lookup.ErrNoTask) {
-			return ErrNoTask
-		}
-		return err
-	}}
+	return lookup.Client{Finder: &c.index.retries, WithSession: c.withSession}
 }
 
 // FollowRetries updates the handles that a submit has returned. If an idempotency key matched an
@@ -183,25 +177,25 @@ type conflictError string
 func (e conflictError) Error() string { return string(e) }
 func (e conflictError) Unwrap() error { return ErrNotEnded }
 
-// replaceWithRetries replaces each unsuccessful dependency that must succeed with its unfinished retry,
-// if it has one.
-func (o *Outlook) replaceWithRetries(ctx context.Context, s *coordinator.Session, f *lookup.Finder, dependencies []Task, assignments map[task.ID]assignment) error {
-	for i, t := range dependencies {
+// awaited returns the unfinished dependencies, and the unfinished retries of the dependencies that must succeed.
+func (o *Outlook) awaited(ctx context.Context, s *coordinator.Session, f *lookup.Finder, dependencies []Task) (ids []task.ID, err error) {
+	for _, t := range dependencies {
+		if t.Ended.IsZero() {
+			ids = append(ids, t.ID)
+		}
 		mustSucceed := func(a task.After) bool { return a.Task == t.ID && cmp.Or(a.If, task.IfDone) == task.IfDone }
 		if !t.isUnsuccessful() || !slices.ContainsFunc(o.Task.Spec.After, mustSucceed) {
 			continue
 		}
 		outcome, err := f.Outcome(ctx, s, t.ID, lookup.Nearby)
-		var retry []Task
+		if err != nil && !errors.Is(err, ErrNoTask) {
+			return nil, err
+		}
 		if err == nil && outcome.Status == "" {
-			retry, err = readTasks(ctx, s, []task.ID{outcome.Decider}, assignments)
+			ids = append(ids, outcome.Decider)
 		}
-		if err != nil && !errors.Is(err, lookup.ErrNoTask) {
-			return err
-		}
-		copy(dependencies[i:], retry)
 	}
-	return nil
+	return ids, nil
 }
 
 // A retryIndex sets RetriedAs in a listing. A retry is newer than its original, so a scan from newest

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/internal/syntax/cronsyntax"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/timetable"
@@ -98,7 +99,7 @@ func (c *Client) Schedule(ctx context.Context, name string) (Schedule, error) {
 // readSchedules reads the named schedules and their last tasks. It omits schedules that do not
 // exist.
 func readSchedules(ctx context.Context, s *coordinator.Session, names []string, times int) ([]Schedule, error) {
-	assignments, err := readRunning(ctx, s)
+	assignments, err := taskstore.AllAssignments(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -131,10 +132,7 @@ func readSchedules(ctx context.Context, s *coordinator.Session, names []string, 
 			ids = append(ids, s.Task)
 		}
 	}
-	tasks, err := readTasks(ctx, s, ids, assignments)
-	if err == nil {
-		err = readLast(ctx, s, tasks) // a task's retry time is derived from its last attempt
-	}
+	tasks, err := loadTasks(ctx, s, ids, assignments, withLast)
 	if err != nil {
 		return nil, err
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/task/array"
 )
 
 // sealAll applies [Client.seal] to specs that have no array values. It does not modify its argument.
@@ -125,7 +125,7 @@ func (a *Array) storedValues(ctx context.Context) ([][]byte, error) {
 	blocks := make([][]byte, len(a.Spec.Array.Values))
 	err := a.withSession(ctx, func(s *coordinator.Session) (err error) {
 		for k := 0; k < len(blocks) && err == nil; k++ {
-			blocks[k], err = a.readChild(ctx, s, array.ValuesPath(a.id, k))
+			blocks[k], err = taskstore.Values.Read(ctx, s, a.id, k)
 		}
 		return err
 	})

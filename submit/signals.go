@@ -13,6 +13,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -55,9 +56,16 @@ func (c *Client) SignalCommands(ctx context.Context, id task.ID, positions []arr
 
 // signalRequests returns one request for each worker instance that holds a selected part of the task.
 func signalRequests(ctx context.Context, s *coordinator.Session, id task.ID, positions []array.Range, action signals.Action) (map[string]signals.Request, error) {
-	units, err := readUnits(ctx, s)
+	workers, err := taskstore.BusyWorkers(ctx, s)
+	holders := make(map[task.ID]string)
+	for _, w := range workers {
+		for _, name := range w.Units {
+			unit, _ := task.CutCancel(name)
+			holders[task.ID(unit)] = w.Instance
+		}
+	}
 	requests := make(map[string]signals.Request)
-	for name, held := range units {
+	for name, instance := range holders {
 		var selected [][2]int
 		u, _, isUnit := array.ParseUnit(string(name))
 		if isUnit && u.Task.TaskID() == id {
@@ -69,8 +77,8 @@ func signalRequests(ctx context.Context, s *coordinator.Session, id task.ID, pos
 			}
 		}
 		if name == id && (len(positions) == 0 || len(selected) > 0) {
-			requests[held.instance] = signals.Request{
-				ID: uuid.NewString(), Task: string(id), Action: action, Positions: append(requests[held.instance].Positions, selected...),
+			requests[instance] = signals.Request{
+				ID: uuid.NewString(), Task: string(id), Action: action, Positions: append(requests[instance].Positions, selected...),
 			}
 		}
 	}

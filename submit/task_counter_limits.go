@@ -8,6 +8,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/taskcounter"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -19,7 +20,7 @@ func (sub *submission) checkCounter(ctx context.Context, s *coordinator.Session,
 	if wraps, err := s.WrapsSequence(ctx); wraps || err != nil {
 		return err
 	}
-	next, _, err := readCounter(ctx, s)
+	next, _, err := taskstore.Counter(ctx, s)
 	if err == nil {
 		err = taskcounter.Check(uint32(next), !slices.ContainsFunc(sub.b.specs, isWork))
 	}
@@ -40,19 +41,15 @@ func isWork(data []byte) bool {
 // should retry, and the given collision otherwise.
 func (sub *submission) passTakenNumbers(ctx context.Context, s *coordinator.Session, collision error) error {
 	for result := collision; ; result = errNumberTaken {
-		next, _, err := readCounter(ctx, s)
+		next, _, err := taskstore.Counter(ctx, s)
 		if err == nil {
 			err = sub.checkCounter(ctx, s, snapshot{next: next})
 		}
 		if err != nil {
 			return err
 		}
-		var reads []coordinator.Read
-		for _, id := range idsFrom(next, maxSkips) {
-			reads = append(reads, coordinator.ReadExists(task.Path(id)))
-		}
 		n := 0
-		for i, got := range s.ReadEach(ctx, reads) {
+		for i, got := range taskstore.Stats(ctx, s, idsFrom(next, maxSkips)...) {
 			if got.Err == nil {
 				n = i + 1
 			}

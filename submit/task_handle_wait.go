@@ -1,7 +1,6 @@
 package submit
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,12 +14,13 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/parent"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
 
 // ErrNoTask reports that the task does not exist, or has expired from the history.
-var ErrNoTask = errors.New("submit: no such task")
+var ErrNoTask = taskstore.ErrNoTask
 
 // errForgotten reports that a task created by this client has been deleted.
 var errForgotten = fmt.Errorf("%w: it was accepted, but deleted before its result was read", ErrNoTask)
@@ -71,7 +71,7 @@ func (h *Handle) Wait(ctx context.Context) (Result, error) {
 	}
 	defer parent.Lend(ctx)()
 	for {
-		var e *completion
+		var e *taskstore.Completion
 		if h.c.watchSlots.take(ctx) {
 			var err error
 			e, err = h.awaitCompletion(ctx)
@@ -104,22 +104,22 @@ const recheckSpacing = 2 * time.Millisecond
 //
 // The timeout is a minute or 1/24 of the session timeout, whichever is longer, with some jitter. It
 // grows if very many handles are waiting.
-func (h *Handle) awaitCompletion(ctx context.Context) (*completion, error) {
+func (h *Handle) awaitCompletion(ctx context.Context) (*taskstore.Completion, error) {
 	timeout := max(time.Minute, h.c.cfg.Coordinator.SessionTimeout/24, time.Duration(h.c.activeWaits.Add(1))*recheckSpacing)
 	defer h.c.activeWaits.Add(-1)
 	timeout += rand.N(timeout/3) - timeout/6
 	watching, cancel := context.WithTimeoutCause(ctx, timeout, errRecheck)
 	defer cancel()
 	again := false
-	var e *completion
+	var e *taskstore.Completion
 	err := h.withSession(watching, func(s *coordinator.Session) error {
 		if again {
 			return nil
 		}
 		again = true
-		got, err := s.AwaitThenRead(watching, completionReads(h.id)...)
+		got, err := s.AwaitThenRead(watching, taskstore.CompletionReads(h.id)...)
 		if err == nil {
-			e = new(newCompletion(got))
+			e = new(taskstore.Completion(got))
 		}
 		return err
 	})
@@ -185,7 +185,7 @@ func (h *Handle) Result(ctx context.Context) (Result, error) { return h.result(c
 
 // result implements [Handle.Result]. If the completion e is not nil, result uses it instead of
 // reading the task's znodes again.
-func (h *Handle) result(ctx context.Context, e *completion) (Result, error) {
+func (h *Handle) result(ctx context.Context, e *taskstore.Completion) (Result, error) {
 	var r Result
 	err := h.withSession(ctx, func(s *coordinator.Session) (err error) {
 		r, err = h.c.readResult(ctx, s, h.id, e)
@@ -202,16 +202,28 @@ func (h *Handle) result(ctx context.Context, e *completion) (Result, error) {
 
 // readResult reads a task's final status and last attempt from /tasks or the history. If the caller
 // has already read the task's znodes, it passes them in e; otherwise e is nil.
-func (c *Client) readResult(ctx context.Context, s *coordinator.Session, id task.ID, e *completion) (Result, error) {
-	r, err := c.readLiveResult(ctx, s, id, e)
-	if !errors.Is(err, ErrNoTask) {
-		return r, err
+func (c *Client) readResult(ctx context.Context, s *coordinator.Session, id task.ID, e *taskstore.Completion) (Result, error) {
+	if e == nil {
+		read, err := c.completions.Do(ctx, s, id)
+		if err != nil {
+			return Result{}, err
+		}
+		e = &read
 	}
-	f, err := findFinished(ctx, s, id)
-	if err != nil {
-		return Result{}, err
+	t, err := e.Load(ctx, s, id)
+	if err == nil && !t.IsFinished() {
+		err = ErrNotEnded
 	}
-	return finishedResult(f), nil
+	return Result{ID: id, Status: t.Status, Ended: t.Ended, Attempts: t.LastNumber, Last: t.Last().Attempt}, err
+}
+
+// load returns a snapshot of the task, without its assignment.
+func (h *Handle) load(ctx context.Context, parts taskstore.Parts) (t taskstore.Snapshot, err error) {
+	err = h.withSession(ctx, func(s *coordinator.Session) error {
+		t, err = taskstore.Load(ctx, s, h.id, parts)
+		return err
+	})
+	return t, err
 }
 
 // withSession is like [Client.withSession], but returns [ErrGone] if /tasks has been recreated
@@ -230,75 +242,6 @@ func (h *Handle) withSession(ctx context.Context, read func(*coordinator.Session
 		}
 		return read(s)
 	})
-}
-
-// A completion holds the znodes from which a task's result is built. It includes the first attempt,
-// because most tasks have only one.
-type completion struct{ status, first, children coordinator.Got }
-
-// readsPerCompletion is the number of reads that completionReads returns.
-const readsPerCompletion = 3
-
-// completionReads returns the read requests that fill a task's [completion]. The child list is read
-// last, so it includes every znode that the earlier reads found.
-func completionReads(id task.ID) []coordinator.Read {
-	return []coordinator.Read{coordinator.ReadData(task.StatusPath(id)), coordinator.ReadData(task.AttemptPath(id, 1)),
-		coordinator.ReadChildren(task.Path(id))}
-}
-
-// newCompletion builds a completion from the results of completionReads.
-func newCompletion(got []coordinator.Got) completion { return completion{got[0], got[1], got[2]} }
-
-// readCompletions reads the completions of several tasks in one round trip.
-func readCompletions(ctx context.Context, s *coordinator.Session, all []task.ID) []completion {
-	reads := make([]coordinator.Read, 0, readsPerCompletion*len(all))
-	for _, id := range all {
-		reads = append(reads, completionReads(id)...)
-	}
-	got, ends := s.ReadEach(ctx, reads), make([]completion, len(all))
-	for i := range ends {
-		ends[i] = newCompletion(got[readsPerCompletion*i:])
-	}
-	return ends
-}
-
-// readLiveResult implements readResult for a task that has not moved to the history. If the "read"
-// parameter is nil, it fetches the task's znodes first.
-func (c *Client) readLiveResult(ctx context.Context, s *coordinator.Session, id task.ID, read *completion) (Result, error) {
-	var e completion
-	var err error
-	if read != nil {
-		e = *read
-	} else {
-		e, err = c.completions.Do(ctx, s, id)
-	}
-	if err == nil {
-		err = e.children.Err
-	}
-	if errors.Is(err, coordinator.ErrNoNode) {
-		return Result{}, ErrNoTask
-	}
-	if err != nil {
-		return Result{}, err
-	}
-	r := Result{ID: id, Attempts: task.LastAttempt(e.children.Names)}
-	if errors.Is(e.status.Err, coordinator.ErrNoNode) {
-		return r, ErrNotEnded
-	}
-	r.Status, r.Ended = task.ParseStatus(e.status.Bytes), e.status.Stat.Ctime
-	var last coordinator.Got
-	switch {
-	// If the attempt was written by hand just after e.first was read, the next case fetches it.
-	case r.Attempts == 1 && e.first.Err == nil:
-		last = e.first
-	case r.Attempts > 0:
-		last.Bytes, _, last.Err = s.Get(ctx, task.AttemptPath(id, r.Attempts))
-	}
-	if errors.Is(last.Err, coordinator.ErrNoNode) {
-		return Result{}, ErrNoTask // the task was deleted after it was listed
-	}
-	r.Last = task.ParseAttempt(last.Bytes)
-	return r, cmp.Or(e.status.Err, last.Err)
 }
 
 // Exit codes that mw reserves for itself.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -100,18 +101,17 @@ func (h *Handle) verifyIdentity(ctx context.Context, s *coordinator.Session) err
 // readIdentity reads a task's identity from /tasks or the history. The key requires reading the
 // spec, which can be large, so it is optional.
 func readIdentity(ctx context.Context, s *coordinator.Session, id task.ID, withKey bool) (identity, error) {
-	read := coordinator.ReadExists(task.Path(id))
+	read := taskstore.Stats
 	if withKey {
-		read = coordinator.ReadData(task.Path(id))
+		read = taskstore.Specs
 	}
-	got := s.ReadEach(ctx, []coordinator.Read{read})[0]
+	got := read(ctx, s, id)[0]
 	if !errors.Is(got.Err, coordinator.ErrNoNode) {
 		spec, _ := task.ParseSpec(got.Bytes)
 		return identity{s, hashKey(spec.Key), got.Stat.Ctime.UnixMilli()}, got.Err
 	}
-	f, err := findFinished(ctx, s, id)
-	spec, _ := f.Known()
-	found := identity{session: s, key: hashKey(spec.Key)}
+	f, err := taskstore.Load(ctx, s, id, taskstore.Parts{})
+	found := identity{session: s, key: hashKey(f.Spec.Key)}
 	if !f.Submitted.IsZero() {
 		found.submitted = f.Submitted.UnixMilli()
 	}

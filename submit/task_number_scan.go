@@ -3,23 +3,12 @@ package submit
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/task"
 )
-
-// readCounter returns the number of the next task and the Stat of /tasks. Both are zero if /tasks
-// does not exist.
-func readCounter(ctx context.Context, s *coordinator.Session) (task.Seq, coordinator.Stat, error) {
-	data, stat, err := s.Get(ctx, task.TasksPath)
-	if errors.Is(err, coordinator.ErrNoNode) {
-		return 0, coordinator.Stat{}, nil
-	}
-	return task.NextTaskSeq(data, stat.Cversion, stat.NumChildren), stat, err
-}
 
 // newer returns the task number that was issued later.
 func newer(a, b task.Seq) task.Seq {

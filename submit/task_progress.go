@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -16,6 +17,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/record/lease"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
 )
@@ -59,20 +62,18 @@ func (a *progressCache) reset() {
 	a.queried, a.reports = make(map[string]bool), make(map[progressKey]task.Progress)
 }
 
-// fillOne is like fill for a single task.
-func (a *progressCache) fillOne(ctx context.Context, assignments map[task.ID]assignment, t *Task) {
-	one := []Task{*t}
-	a.fill(ctx, assignments, one)
-	t.Progress = one[0].Progress
-}
-
 // fill sets the Progress field of each task. The field stays nil if the task's worker does not
 // respond.
-func (a *progressCache) fill(ctx context.Context, assignments map[task.ID]assignment, tasks []Task) {
+func (a *progressCache) fill(ctx context.Context, assignments taskstore.Assignments, tasks []Task) {
 	ask := make(map[string]output.Place)
 	for _, t := range tasks {
-		if has := assignments[t.ID]; has.progressAt != nil && !a.queried[has.instance] && !a.unreachable[has.instance] {
-			ask[has.instance] = *has.progressAt
+		has := assignments[t.ID]
+		r := has.Registration
+		if r == nil || a.queried[has.Instance] || a.unreachable[has.Instance] {
+			continue
+		}
+		if at := output.PlaceOf(*r); r.Reports && at.Serves() || slices.Contains(r.Knows, lease.Remote) {
+			ask[has.Instance] = at
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, progressTimeout)
@@ -108,7 +109,7 @@ func (a *progressCache) fill(ctx context.Context, assignments map[task.ID]assign
 	}
 	_ = queries.Wait() // the goroutines always return nil
 	for i, t := range tasks {
-		if p, ok := a.reports[progressKey{assignments[t.ID].instance, t.ID}]; ok {
+		if p, ok := a.reports[progressKey{assignments[t.ID].Instance, t.ID}]; ok {
 			tasks[i].Progress = &p
 		}
 	}
@@ -176,15 +177,15 @@ func (h *Handle) progressAt(ctx context.Context, at location) (task.Progress, er
 }
 
 // Running returns how many of the given tasks are running, and counts each running element of an
-// array. It reads znodes of every worker, so call it at most once per second.
+// array. It may read znodes of every worker, so call it at most once per second.
 func (c *Client) Running(ctx context.Context, ids []task.ID) (n int, err error) {
 	err = c.withSession(ctx, func(s *coordinator.Session) error {
-		assignments, err := readRunning(ctx, s)
+		assignments, err := taskstore.Locate(ctx, s, c.master.holders, ids)
 		n = 0
 		for _, id := range ids {
-			if o := assignments[id]; o.elements > 0 {
-				n += o.elements
-			} else if o.running {
+			if o := assignments[id]; o.Elements > 0 {
+				n += o.Elements
+			} else if o.Running {
 				n++
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -25,15 +26,8 @@ func nameElements(ctx context.Context, s *coordinator.Session, workers []Worker)
 	}
 	slices.Sort(ids)
 	ids = slices.Compact(ids)
-	if len(ids) == 0 {
-		return nil
-	}
-	paths := make([]string, len(ids))
-	for i, id := range ids {
-		paths[i] = task.Path(id)
-	}
 	shapes := make(map[task.ID]*task.Array, len(ids))
-	for i, got := range s.GetEach(ctx, paths) {
+	for i, got := range taskstore.Specs(ctx, s, ids...) {
 		spec, _ := task.ParseSpec(got.Bytes)
 		shapes[ids[i]] = spec.Array
 	}

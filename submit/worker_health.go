@@ -2,57 +2,39 @@ package submit
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 
-	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/workerhealth"
-	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 )
 
-// readHealth sets the Health and HealthReason fields of a worker whose registration has been read.
+// setHealth sets the Health and HealthReason fields of a worker whose registration has been read.
 // The master's record counts only while the worker itself reports that it is failing, because an
 // older master does not delete the records.
-func (w *Worker) readHealth(ctx context.Context, s *coordinator.Session) error {
+func (w *Worker) setHealth(r workerhealth.Record) {
 	if problem := cmp.Or(w.Unhealthy, w.Fault); problem != "" {
 		w.Health, w.HealthReason = string(workerhealth.Unhealthy), workerhealth.CleanReason(problem)
-		return nil
-	}
-	if w.Failing == "" {
-		return nil
-	}
-	data, _, err := s.Get(ctx, workerhealth.Path+"/"+w.Instance)
-	if r := workerhealth.Parse(data); r.State != workerhealth.Unhealthy {
+	} else if w.Failing != "" && r.State != workerhealth.Unhealthy {
 		w.Health, w.HealthReason = string(r.State), r.Reason
 	}
-	return ignoreUnreadable(err)
 }
 
 // healthText describes the state of a worker that is not healthy, for example "is quarantined: …".
 func (w Worker) healthText() string { return "is " + w.Health + ": " + w.HealthReason }
 
-// readDeclines records the workers that have declined the task.
-func (o *Outlook) readDeclines(ctx context.Context, s *coordinator.Session) error {
-	const most = 100 // the master reads as many attempts
-	o.declined = nil
-	var paths []string
-	for n := max(1, o.Task.Attempts-most+1); n <= o.Task.Attempts; n++ {
-		paths = append(paths, task.AttemptPath(o.Task.ID, n))
-	}
-	if len(paths) == 0 {
-		return nil
-	}
-	o.declined = make(map[string]string)
-	for _, got := range s.GetEach(ctx, paths) {
-		if err := ignoreUnreadable(got.Err); err != nil {
-			return err
-		}
-		if a := task.ParseAttempt(got.Bytes); a.Declined {
-			o.declined[a.Worker] = workerhealth.CleanReason(a.Error)
+// maxDeclines is how many of a task's newest attempts the master searches for declines.
+const maxDeclines = 100
+
+// declinesOf returns the workers that have declined a task, with their reasons.
+func declinesOf(attempts []taskstore.Attempt) map[string]string {
+	declined := make(map[string]string)
+	for _, a := range attempts[max(0, len(attempts)-maxDeclines):] {
+		if a.Declined {
+			declined[a.Worker] = workerhealth.CleanReason(a.Error)
 		}
 	}
-	return nil
+	return declined
 }
 
 // The ranks of the workers that meet a task's requirements. The task goes to a worker with the

@@ -1,12 +1,12 @@
 package submit
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"slices"
 	"sync"
@@ -15,8 +15,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/record/gang"
-	"github.com/mwqueue/mw/internal/record/lease"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
@@ -86,32 +87,29 @@ func readWorkers(ctx context.Context, s *coordinator.Session) ([]Worker, error) 
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
-	if err := nameElements(ctx, s, workers); err != nil {
-		return nil, err
-	}
-	return slices.DeleteFunc(workers, func(w Worker) bool {
-		return !w.Alive && len(w.Assigned) == 0
-	}), nil
+	workers = slices.DeleteFunc(workers, Worker.hasLeft)
+	return workers, nameElements(ctx, s, workers)
 }
 
+func (w Worker) hasLeft() bool { return !w.Alive && len(w.Assigned) == 0 }
+
 func readWorker(ctx context.Context, s *coordinator.Session, instance string) (Worker, error) {
-	w := Worker{Instance: instance}
-	data, stat, err := s.Get(ctx, task.WorkerPath(instance))
-	switch {
-	case err == nil:
-		w.Registration, w.Alive, w.Since = task.ParseRegistration(data), true, stat.Ctime
+	state, since, err := taskstore.ReadWorker(ctx, s, instance)
+	w := newWorker(state)
+	w.Since = since
+	return w, err
+}
+
+// newWorker returns the view of a worker's znodes.
+func newWorker(state placement.Worker) Worker {
+	w := Worker{Instance: state.Instance, Alive: state.Alive, Drained: state.Drained}
+	if w.Alive {
+		w.Registration = task.ParseRegistration([]byte(state.Registration))
 		w.Direct = task.Direct{} // clear Direct, because it contains a secret and callers print Worker values
-	case !errors.Is(err, coordinator.ErrNoNode):
-		return w, err
 	}
-	if w.Name == "" {
-		w.Name = instance
-	}
-	if err := w.readHealth(ctx, s); err != nil {
-		return w, err
-	}
-	names, err := children(ctx, s, task.AssignmentsPath(instance))
-	for _, name := range names {
+	w.Name = cmp.Or(w.Name, w.Instance)
+	w.setHealth(state.Health)
+	for _, name := range state.Units {
 		if _, cancelled, _ := array.ParseUnit(name); cancelled { // a marker, not an assignment
 			continue
 		}
@@ -124,15 +122,7 @@ func readWorker(ctx context.Context, s *coordinator.Session, instance string) (W
 		w.Parked[i] = task.ID(id)
 	}
 	slices.SortFunc(w.Assigned, task.CompareIDs)
-	if err != nil {
-		return w, err
-	}
-	data, _, err = s.Get(ctx, task.AssignmentsPath(instance))
-	if errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNoAuth) {
-		err = nil
-	}
-	w.Drained = task.ParseDrain(data).Draining
-	return w, err
+	return w
 }
 
 // children lists a znode's children. A missing znode has no children.
@@ -142,137 +132,6 @@ func children(ctx context.Context, s *coordinator.Session, path string) ([]strin
 		return nil, nil
 	}
 	return names, err
-}
-
-// An assignment describes which worker holds a task, and the task's state on that worker.
-type assignment struct {
-	instance   string // worker instance; empty if the task is not assigned
-	cancelling bool   // the worker is stopping the task
-	running    bool   // the task occupies a slot; set only by readRunning
-	elements   int    // number of running elements, if the task is an array
-
-	// progressAt is the worker's endpoint for progress reports. It is nil if no task on the worker
-	// has reported progress, and serves nothing for a remote worker. Only readRunning sets it.
-	progressAt *output.Place
-}
-
-// readAssignments returns the assignment of every assigned task. For an array, it names one of the
-// workers that hold elements.
-func readAssignments(ctx context.Context, s *coordinator.Session) (map[task.ID]assignment, error) {
-	units, err := readUnits(ctx, s)
-	return groupByTask(units), err
-}
-
-// groupByTask merges the assignments of an array's element ranges into one entry per array.
-func groupByTask(units map[task.ID]assignment) map[task.ID]assignment {
-	assignments := make(map[task.ID]assignment, len(units))
-	for name, o := range units {
-		u, _, ok := array.ParseUnit(string(name))
-		if !ok {
-			assignments[name] = o
-			continue
-		}
-		has, known := assignments[u.Task.TaskID()]
-		if !known || o.instance < has.instance {
-			// progressAt stays nil, because progress is reported per element and not for the whole
-			// array.
-			has.instance = o.instance
-		}
-		if o.running { // a range runs one element at a time
-			has.running = true
-			has.elements++
-		}
-		assignments[u.Task.TaskID()] = has
-	}
-	return assignments
-}
-
-// readUnits returns the assignment of every assigned unit. A unit is a task or a range of array
-// elements.
-func readUnits(ctx context.Context, s *coordinator.Session) (map[task.ID]assignment, error) {
-	instances, err := children(ctx, s, task.AssignPath)
-	if err != nil {
-		return nil, err
-	}
-	assignments := make(map[task.ID]assignment)
-	var mu sync.Mutex // protects assignments
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(readsInFlight)
-	for _, instance := range instances {
-		g.Go(func() error {
-			names, err := children(ctx, s, task.AssignmentsPath(instance))
-			mu.Lock()
-			defer mu.Unlock()
-			for _, name := range names {
-				if _, isShare := gang.CutShare(name); isShare {
-					continue
-				}
-				id, cancelling := task.CutCancel(name)
-				assignments[task.ID(id)] = assignment{instance: instance, cancelling: cancelling}
-			}
-			return err
-		})
-	}
-	return assignments, g.Wait()
-}
-
-// readRunning is like readAssignments, but also determines which tasks occupy a slot.
-func readRunning(ctx context.Context, s *coordinator.Session) (map[task.ID]assignment, error) {
-	units, err := readRunningUnits(ctx, s)
-	return groupByTask(units), err
-}
-
-// readRunningUnits is like readUnits, but also determines which units (tasks or ranges of array
-// elements) occupy a slot. A worker starts its units in order, and soon hands back any that it has
-// no slot for. A worker with n slots is therefore assumed to run its n oldest units.
-func readRunningUnits(ctx context.Context, s *coordinator.Session) (map[task.ID]assignment, error) {
-	assignments, err := readUnits(ctx, s)
-	if err != nil {
-		return nil, err
-	}
-	slots := make(map[string]int) // free slots per worker instance
-	endpoints := make(map[string]*output.Place)
-	for _, o := range assignments {
-		slots[o.instance] = 0
-	}
-	var mu sync.Mutex // protects slots and endpoints
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(readsInFlight)
-	for _, instance := range slices.Collect(maps.Keys(slots)) {
-		g.Go(func() error {
-			data, _, err := s.Get(ctx, task.WorkerPath(instance))
-			if errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNoAuth) {
-				return nil // the worker is dead, or its ACL denies access
-			}
-			reg := task.ParseRegistration(data)
-			mu.Lock()
-			defer mu.Unlock()
-			slots[instance] = reg.Slots + reg.Lent - reg.Stopping
-			if at := output.PlaceOf(reg); reg.Reports && at.Serves() || slices.Contains(reg.Knows, lease.Remote) {
-				endpoints[instance] = &at
-			}
-			return err
-		})
-	}
-	if err := g.Wait(); err != nil {
-		return nil, err
-	}
-	for id, o := range assignments {
-		if o.cancelling {
-			slots[o.instance]--
-		}
-		if o.progressAt = endpoints[o.instance]; o.progressAt != nil {
-			assignments[id] = o
-		}
-	}
-	for _, id := range slices.SortedFunc(maps.Keys(assignments), task.CompareIDs) {
-		if o := assignments[id]; !o.cancelling && slots[o.instance] > 0 {
-			slots[o.instance]--
-			o.running = true
-			assignments[id] = o
-		}
-	}
-	return assignments, nil
 }
 
 // Leads reports whether there is an active master.

@@ -13,7 +13,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/caller"
-	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -214,15 +214,8 @@ func (c *Client) Steps(ctx context.Context, id task.ID) (steps []Task, err error
 		if err != nil {
 			return err
 		}
-		assignments, err := readRunning(ctx, s)
-		if err != nil {
-			return err
-		}
 		ids := m.IDs()
-		found, err := readTasks(ctx, s, ids, assignments)
-		if err == nil {
-			err = readLast(ctx, s, found)
-		}
+		found, err := c.locateTasks(ctx, s, ids)
 		steps = make([]Task, len(ids))
 		for i, id := range ids {
 			if steps[i].ID = id; len(found) > 0 && found[0].ID == id {
@@ -240,55 +233,32 @@ func (c *Client) Steps(ctx context.Context, id task.ID) (steps []Task, err error
 // readManifest reads a workflow's manifest from /tasks or the history. It returns the zero Manifest if
 // the workflow has none.
 func readManifest(ctx context.Context, s *coordinator.Session, id task.ID) (workflow.Manifest, error) {
-	got := s.GetEach(ctx, []string{workflow.ManifestPath(id), task.Path(id)})
-	manifest, data := got[0], got[1]
-	spec, _ := task.ParseSpec(data.Bytes) // an invalid spec is no workflow
-	if errors.Is(data.Err, coordinator.ErrNoNode) {
-		f, err := findFinished(ctx, s, id)
-		spec, _ = f.Known()
-		manifest, data.Err = coordinator.Got{Bytes: f.Last.Steps}, err
-		if spec.Workflow != nil && len(f.Last.Steps) == 0 {
-			return workflow.Manifest{}, nil
-		}
+	t, err := taskstore.Load(ctx, s, id, taskstore.Parts{})
+	if err != nil {
+		return workflow.Manifest{}, err
 	}
-	switch {
-	case data.Err != nil || spec.Workflow == nil:
-		return workflow.Manifest{}, cmp.Or(data.Err, ErrNoWorkflow)
-	case errors.Is(manifest.Err, coordinator.ErrNoNode):
-		return workflow.Manifest{}, nil
-	case manifest.Err != nil:
-		return workflow.Manifest{}, manifest.Err
-	}
-	return workflow.ParseManifest(manifest.Bytes)
+	return manifestOf(t)
 }
 
-// deriveWorkflowState marks a waiting workflow as assigned or running if one of its steps is.
-func (t *Task) deriveWorkflowState(ctx context.Context, s *coordinator.Session, assignments map[task.ID]assignment) error {
-	if t.Spec.Workflow == nil || t.State != StateWaiting || len(assignments) == 0 {
-		return nil
+func manifestOf(t taskstore.Snapshot) (workflow.Manifest, error) {
+	switch {
+	case t.Spec.Workflow == nil:
+		return workflow.Manifest{}, ErrNoWorkflow
+	case len(t.Manifest) == 0:
+		return workflow.Manifest{}, nil
 	}
-	data, _, err := s.Get(ctx, workflow.ManifestPath(t.ID))
-	if errors.Is(err, coordinator.ErrNoNode) {
-		return nil
-	}
-	m, _ := workflow.ParseManifest(data) // the master reports a corrupt manifest
-	for _, id := range m.IDs() {
-		if a := assignments[id]; a.instance != "" {
-			t.State, t.Running = StateAssigned, t.Running || a.running
-		}
-	}
-	return err
+	return workflow.ParseManifest(t.Manifest)
 }
 
 // readWorkflow adds to the diagnosis of a workflow. A workflow that has all its steps waits for the
 // first of them that is unfinished.
-func (o *Outlook) readWorkflow(ctx context.Context, s *coordinator.Session, retries *lookup.Finder) error {
+func (c *Client) readWorkflow(ctx context.Context, s *coordinator.Session, t taskstore.Snapshot, o *Outlook) error {
 	if len(o.After) > 0 && o.After[0].Spec.Workflow != nil && o.After[0].ID == o.Task.Spec.HeldWith {
 		m, err := readManifest(ctx, s, o.After[0].ID)
 		if o.incomplete = o.After[0].ID; len(m.IDs()) > 0 || len(o.After[0].Spec.Workflow.Plan) > 0 {
 			o.incomplete = ""
 			gate := Outlook{Task: o.After[0]}
-			err = cmp.Or(err, gate.readDependencies(ctx, s, retries))
+			err = cmp.Or(err, c.readDependencies(ctx, s, &gate))
 			if len(gate.After) == 0 && gate.Task.State != StateHeld && !gate.Task.Starts().After(time.Now()) {
 				o.After = o.After[1:] // the workflow has started
 			}
@@ -298,9 +268,9 @@ func (o *Outlook) readWorkflow(ctx context.Context, s *coordinator.Session, retr
 	if o.Task.Spec.Workflow == nil || len(o.After) > 0 {
 		return nil
 	}
-	m, err := readManifest(ctx, s, o.Task.ID)
+	m, err := manifestOf(t)
 	if len(m.IDs()) == 0 && len(o.Task.Spec.Workflow.Plan) == 0 {
 		o.incomplete = o.Task.ID
 	}
-	return cmp.Or(err, o.readUnfinished(ctx, s, retries, m.IDs()))
+	return cmp.Or(err, c.readUnfinished(ctx, s, o, m.IDs()))
 }

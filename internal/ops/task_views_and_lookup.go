@@ -222,16 +222,8 @@ type CurrentRun struct {
 
 // Describe returns a task with its attempts. The error wraps [submit.ErrNoTask] if it does not exist.
 func (d Direct) Describe(ctx context.Context, id task.ID, with Lookups) (Details, error) {
-	v, err := d.describe(ctx, id, with)
-	hasAttempts := v.Spec.Array == nil && v.Spec.Workflow == nil
-	if err == nil && v.Group == GroupActive && hasAttempts && (v.Current == nil || v.Current.Number != v.Attempts+1) {
-		return d.describe(ctx, id, with) // The attempt ended between two reads.
-	}
-	return v, err
-}
-
-func (d Direct) describe(ctx context.Context, id task.ID, with Lookups) (Details, error) {
-	t, attempts, err := d.Task(ctx, id)
+	o, attempts, c, err := d.Inspect(ctx, id, with.Pending)
+	t := o.Task
 	if err == nil && with.Retry && !t.Ended.IsZero() && t.State != string(task.StatusDone) {
 		t.RetriedAs, err = d.Client.Retry(ctx, id)
 	}
@@ -247,16 +239,9 @@ func (d Direct) describe(ctx context.Context, id task.ID, with Lookups) (Details
 	switch {
 	case with.Pending && t.Hook != "":
 		v.HookDetails, err = d.describeHook(ctx, t.Hook, with)
-	case v.Group == GroupActive:
-		var c submit.Current
-		if c, err = d.Handle(id).Current(ctx); c.Worker != "" {
-			v.Current = &CurrentRun{c.Number, c.Worker, c.Assigned.UTC(), c.Cancelled.UTC(), t.Running || t.State == submit.StateCancelling}
-		}
+	case c.Worker != "":
+		v.Current = &CurrentRun{c.Number, c.Worker, c.Assigned.UTC(), c.Cancelled.UTC(), t.Running || t.State == submit.StateCancelling}
 	case with.Pending && (t.State == submit.StateWaiting || t.State == submit.StateHeld):
-		o := submit.Outlook{Task: t}
-		if !isMisnamed(t) {
-			o, err = d.Outlook(ctx, id)
-		}
 		v.Pending = newPending(o, now)
 	}
 	return v, err

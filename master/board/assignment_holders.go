@@ -3,9 +3,12 @@ package board
 import (
 	"iter"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
+	"github.com/mwqueue/mw/internal/policy/placement"
+	"github.com/mwqueue/mw/internal/record/gang"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -84,4 +87,44 @@ func (t *workerTable) rangesOf(array task.Seq) iter.Seq2[Unit, *worker] {
 			}
 		}
 	}
+}
+
+// Holders returns the workers that hold or are about to receive a part of the given tasks. Without tasks, it returns
+// all workers. The result is nil if the board does not lead.
+func (b *Board) Holders(tasks []task.Seq) []placement.Worker {
+	if !b.leading {
+		return nil
+	}
+	var workers []*worker
+	for _, n := range tasks {
+		workers = append(workers, b.workers.holders[Unit{Task: n}]...)
+		for _, w := range b.workers.rangesOf(n) {
+			workers = append(workers, w)
+		}
+	}
+	slices.SortFunc(workers, compareNames)
+	workers = slices.Compact(workers)
+	if len(tasks) == 0 {
+		workers = b.workers.sorted()
+	}
+	states := make([]placement.Worker, len(workers))
+	for i, w := range workers {
+		states[i] = w.state()
+	}
+	return states
+}
+
+func (w *worker) state() placement.Worker {
+	s := placement.Worker{Instance: w.name, Alive: w.alive && w.registered, Registration: w.regData, Drained: w.drained, Health: w.record}
+	for u, a := range w.assigned {
+		name := u.Name()
+		if a.cancelled {
+			name = path.Base(task.CancelPath(w.name, task.ID(name)))
+		}
+		s.Units = append(s.Units, name)
+	}
+	for u := range w.shares {
+		s.Units = append(s.Units, u.Name()+gang.Suffix)
+	}
+	return s
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/internal/record/bulk"
 	"github.com/mwqueue/mw/internal/record/deaths"
 	"github.com/mwqueue/mw/internal/security/audit"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -265,15 +266,14 @@ func (f *follower) rereadBatch(ctx context.Context, ids []task.ID) error {
 // readAttempts reads the attempts that the index lacks. If it reads a task's last attempt, it also
 // sets the task's fields that depend on that attempt.
 func (f *follower) readAttempts(ctx context.Context, tasks []submit.Task) (map[task.ID][]submit.Attempt, error) {
-	var paths []string
+	var ids []taskstore.AttemptID
 	var of []*submit.Task
-	var numbers []int
 	f.with(func(x *index) {
 		for i := range tasks {
 			t, e := &tasks[i], x.byID[tasks[i].ID]
 			for n := max(1, t.Attempts-maxAttempts+2); n <= t.Attempts; n++ {
 				if n == t.Attempts && t.Ended.IsZero() || e == nil || !slices.ContainsFunc(e.attempts, func(a attempt) bool { return a.number == n }) {
-					paths, of, numbers = append(paths, task.AttemptPath(t.ID, n)), append(of, t), append(numbers, n)
+					ids, of = append(ids, taskstore.AttemptID{Task: t.ID, Number: n}), append(of, t)
 				}
 			}
 		}
@@ -283,20 +283,18 @@ func (f *follower) readAttempts(ctx context.Context, tasks []submit.Task) (map[t
 		return nil, err
 	}
 	attempts := make(map[task.ID][]submit.Attempt)
-	for i, got := range s.GetEach(ctx, paths) {
-		if errors.Is(got.Err, coordinator.ErrNoNode) || errors.Is(got.Err, coordinator.ErrNoAuth) { // The task is in the history, or is unreadable.
+	found, err := taskstore.Attempts(ctx, s, ids)
+	for i, a := range found {
+		if a.Number == 0 { // The task is in the history, or is unreadable.
 			continue
 		}
-		if got.Err != nil {
-			return nil, got.Err
-		}
-		t, a := of[i], task.ParseAttempt(got.Bytes)
-		attempts[t.ID] = append(attempts[t.ID], submit.Attempt{Number: numbers[i], Attempt: a})
-		if numbers[i] == t.Attempts {
-			setLast(t, a, got.Stat.Ctime)
+		t := of[i]
+		attempts[t.ID] = append(attempts[t.ID], submit.Attempt{Number: a.Number, Attempt: a.Attempt})
+		if a.Number == t.Attempts {
+			setLast(t, a.Attempt, a.Recorded)
 		}
 	}
-	return attempts, nil
+	return attempts, err
 }
 
 // poll reads the workers and the assigned tasks, unless another query has just done so.

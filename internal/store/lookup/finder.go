@@ -15,6 +15,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -288,7 +289,7 @@ func scan(ctx context.Context, s *coordinator.Session, from, to task.Seq) (links
 		}
 	}
 	if len(missing) > 0 {
-		history, err := readHistory(ctx, s, task.HistoryOf(from))
+		history, err := taskstore.History(ctx, s, task.HistoryOf(from))
 		if err != nil {
 			return nil, err
 		}

@@ -1,0 +1,61 @@
+package taskstore
+
+import (
+	"context"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// BlocksInFlight is the number of history blocks that are read and decompressed concurrently.
+const BlocksInFlight = 4
+
+// History reads one block of the history. A missing block is empty.
+func History(ctx context.Context, s *coordinator.Session, n task.Seq) (*task.History, error) {
+	data, _, err := s.Get(ctx, task.HistoryBlockPath(n))
+	return task.ParseHistory(n, data), ignoreMissing(err)
+}
+
+// FromHistory converts a history record to a snapshot.
+func FromHistory(f task.Finished) Snapshot {
+	spec, whole := f.Known()
+	t := Snapshot{
+		ID: f.ID, Place: Archived, Spec: spec, SpecGone: !whole, Submitted: f.Submitted,
+		Status: f.Status, Ended: f.Ended, EndZxid: f.Zxid, LastNumber: f.Attempts, Manifest: f.Last.Steps,
+	}
+	if f.Attempts > 0 {
+		t.Attempts = []Attempt{{Number: f.Attempts, Attempt: f.Last}}
+	}
+	if len(f.Last.Elements) > 0 {
+		t.Counts = new(array.ParseCounts(f.Last.Elements))
+	}
+	return t
+}
+
+// fillArchived replaces the snapshots of the tasks that are not in /tasks, but in the history.
+func fillArchived(ctx context.Context, s *coordinator.Session, all []Snapshot) error {
+	missing := make(map[task.Seq][]*Snapshot) // by history block
+	for i := range all {
+		if seq, ok := all[i].ID.Seq(); ok && all[i].Place == Gone {
+			missing[task.HistoryOf(seq)] = append(missing[task.HistoryOf(seq)], &all[i])
+		}
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(BlocksInFlight)
+	for n, tasks := range missing {
+		g.Go(func() error {
+			block, err := History(ctx, s, n)
+			for _, t := range tasks {
+				seq, _ := t.ID.Seq()
+				if f, ok := block.Find(seq); ok {
+					*t = FromHistory(f)
+				}
+			}
+			return err
+		})
+	}
+	return g.Wait()
+}
