@@ -119,6 +119,7 @@ func (c *candidate) serveQueries(l *direct.Listener) (stop func()) {
 	mux.HandleFunc("GET /startable", c.listStartable)
 	mux.HandleFunc("GET /place", c.findPlace)
 	mux.HandleFunc("GET /holders", c.findHolders)
+	mux.HandleFunc("GET /retries", c.retryCoverage)
 	mux.HandleFunc("GET /ends", c.findEnds)
 	mux.HandleFunc("GET /match", c.matchTasks)
 	mux.HandleFunc("GET /board", c.m.apiBoard) // the web UI of a standby master reads this route
@@ -213,6 +214,16 @@ func (c *candidate) findHolders(w http.ResponseWriter, r *http.Request) {
 		tasks = append(tasks, n)
 	}
 	c.serveFromBoard(w, r, func(b *board.Board) any { return b.Holders(tasks) })
+}
+
+// retryCoverage serves GET /retries and responds with a lookup.Coverage, or with null if this master has no index.
+func (c *candidate) retryCoverage(w http.ResponseWriter, r *http.Request) {
+	c.serveFromBoard(w, r, func(*board.Board) any {
+		if c.reader.retries == nil {
+			return nil
+		}
+		return c.reader.retries.index.Coverage()
+	})
 }
 
 // findEnds serves GET /ends?since=MS and responds with [task.Ends].

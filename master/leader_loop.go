@@ -74,7 +74,7 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 	log := c.m.log.With().Int32("term", term.Number()).Logger()
 	l := &leader{
 		candidate: c, term: term, log: log,
-		writer:  writer{term: term, s: c.s, log: log, retries: newRetryState()},
+		writer:  writer{term: term, s: c.s, log: log, retries: newRetryState(c.s, term)},
 		written: make(chan writeResult, maxMultis+1),
 		manual:  make(map[board.Unit]context.CancelFunc),
 		arrays:  make(map[board.Unit]arrayWatch),
@@ -90,6 +90,7 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 	}
 	keeper := keys.NewKeeper(c.s, term, log)
 	c.wg.Go(func() { keeper.Run(term.Context()) })
+	c.wg.Go(func() { l.writer.retries.index.Run(log) })
 	l.backlog = newBacklogPublisher(c.s, term, log)
 	c.wg.Go(l.backlog.run)
 	c.wg.Go(func() { watchCounter(term.Context(), c.s, &c.m.counters, log) })

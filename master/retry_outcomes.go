@@ -15,10 +15,15 @@ import (
 // A retryState holds what one term needs in order to count retries.
 type retryState struct {
 	finder lookup.Finder
+	index  *lookup.Indexer
 	ending chan struct{} // a lock that is held while a batch ends arrays
 }
 
-func newRetryState() *retryState { return &retryState{ending: make(chan struct{}, 1)} }
+func newRetryState(s *coordinator.Session, term *coordinator.Term) *retryState {
+	r := &retryState{index: lookup.NewIndexer(s, term), ending: make(chan struct{}, 1)}
+	r.finder.AskMaster = func(context.Context, *coordinator.Session) lookup.Coverage { return r.index.Coverage() }
+	return r
+}
 
 // executeInTurn is like [writer.execute], but serializes the batches that end arrays. If an array and
 // its retry ended concurrently, each would leave the success hook to the other.

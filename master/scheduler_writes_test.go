@@ -28,7 +28,7 @@ func TestRejectedDuplicateKeepsTheFirstMove(t *testing.T) {
 	check(err)
 
 	remove := board.Move{Kind: board.RemoveList, From: "w"}
-	out, err := writer{term: term, s: s, retries: newRetryState()}.execute(ctx, []board.Move{remove, remove})
+	out, err := writer{term: term, s: s, retries: newRetryState(s, term)}.execute(ctx, []board.Move{remove, remove})
 	check(err)
 	if len(out) != 2 || out[0].Result != board.Outdated || out[1].Result != board.Done {
 		t.Errorf("the outcomes are %+v, want one outdated move and one successful move", out)

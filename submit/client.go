@@ -105,6 +105,7 @@ func Open(cfg Config) (*Client, error) {
 		watchSlots: newWatchSlots(cfg.MaxWatches),
 		master:     masterClient{servers: cfg.Coordinator.Servers, log: cfg.Log},
 	}
+	c.index.retries.AskMaster = c.master.retryCoverage
 	c.keyed = newKeyedWriter(&c.index)
 	c.singles.Send, c.singles.Select, c.singles.MaxLinger = sendUnkeyed, selectUnkeyed, unkeyedLinger
 	c.completions.Send, c.leader.Send, c.keyProbes.Send = taskstore.Completions, readLeaderInfo, c.probeKeys

@@ -114,7 +114,13 @@ func (m *Monitor) poll(ctx context.Context, s *coordinator.Session) (o Overview,
 		}
 	}
 	o.Tasks = m.tasks(ctx, assignments)
-	if err = new(retryIndex).annotate(ctx, s, o.Tasks); err != nil {
+	var retried retryIndex
+	// The retry of an old failure may have left the overview.
+	isOldFailure := func(t Task) bool { return task.Status(t.State).IsFailure() && time.Since(t.Ended) > OverviewSpan }
+	if err = retried.addIndexed(ctx, s, o.Tasks, isOldFailure); err != nil {
+		return o, err
+	}
+	if err = retried.annotate(ctx, s, o.Tasks); err != nil {
 		return o, err
 	}
 	m.countEnds(ended, &o)

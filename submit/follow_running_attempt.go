@@ -306,7 +306,7 @@ func (h *Handle) streamAttempts(polling, streaming context.Context, f Follower) 
 func (h *Handle) endedAttempts(ctx context.Context) int {
 	ended := 0
 	err := h.withSession(ctx, func(s *coordinator.Session) error {
-		r, err := h.c.readLiveResult(ctx, s, h.id, nil)
+		r, err := h.c.readResult(ctx, s, h.id, nil)
 		ended = r.Attempts
 		return err
 	})

@@ -193,6 +193,12 @@ type lister struct {
 // take adds matching tasks to the listing, up to the size given by the "most" parameter. If the
 // query has no filter, assigned tasks are added even beyond that size.
 func (l *lister) take(ctx context.Context, s *coordinator.Session, tasks []Task, most int) error {
+	mayHaveRetryOnEarlierPage := func(t Task) bool {
+		return l.q.Before != "" && (t.isUnsuccessful() || !t.Ended.IsZero() && l.q.matches(t))
+	}
+	if err := l.retried.addIndexed(ctx, s, tasks, mayHaveRetryOnEarlierPage); err != nil {
+		return err
+	}
 	if err := l.retried.annotate(ctx, s, tasks); err != nil {
 		return err
 	}

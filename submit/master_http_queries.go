@@ -16,6 +16,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/internal/policy/placement"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
@@ -27,6 +28,7 @@ type masterClient struct {
 	log     zerolog.Logger
 
 	timedOut atomic.Pointer[time.Time] // when a shortcut last timed out
+	coverage atomic.Pointer[cachedCoverage]
 }
 
 // query sends a GET request to the active or most recent master, and decodes the JSON response.
@@ -85,6 +87,24 @@ func (m *masterClient) holders(ctx context.Context, s *coordinator.Session, ids 
 	}
 	ok = m.shortcut(ctx, s, "/holders?"+query.Encode(), &workers)
 	return workers, ok && workers != nil
+}
+
+type cachedCoverage struct {
+	lookup.Coverage
+	session *coordinator.Session
+	at      time.Time
+}
+
+// retryCoverage implements [lookup.Finder].AskMaster. A bulk operation reuses the response for a moment.
+func (m *masterClient) retryCoverage(ctx context.Context, s *coordinator.Session) lookup.Coverage {
+	const maxAge = 200 * time.Millisecond
+	c := m.coverage.Load()
+	if c == nil || c.session != s || time.Since(c.at) > maxAge {
+		c = &cachedCoverage{session: s, at: time.Now()}
+		m.shortcut(ctx, s, "/retries", &c.Coverage)
+		m.coverage.Store(c)
+	}
+	return c.Coverage
 }
 
 // errUnsupportedQuery reports that the master is too old to have the requested endpoint.

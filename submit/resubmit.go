@@ -107,8 +107,8 @@ func mayMeet(t Task, ends task.Ending) bool {
 }
 
 // Retry returns the newest task that was submitted as a retry of the given task, or "" if there is
-// none. For an unsuccessful array, the retries must include all unsuccessful elements. Retry searches
-// the next 5,000 tasks and the newest 5,000 tasks. Despite its name, it does not submit anything.
+// none. For an unsuccessful array, the retries must include all unsuccessful elements. Despite its name,
+// Retry does not submit anything. Under a master of mw 1.1 or older, it searches only 10,000 tasks.
 func (c *Client) Retry(ctx context.Context, of task.ID) (task.ID, error) {
 	family, err := c.Retries().Family(ctx, of, lookup.Nearby)
 	if errors.Is(err, ErrNoTask) {

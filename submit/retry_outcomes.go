@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/retries"
@@ -201,7 +200,7 @@ func (o *Outlook) awaited(ctx context.Context, s *coordinator.Session, f *lookup
 // A retryIndex sets RetriedAs in a listing. A retry is newer than its original, so a scan from newest
 // to oldest sees the retry first.
 type retryIndex struct {
-	later map[task.ID][]retries.Link // the retries seen so far, newest first, by root and by original
+	later map[task.ID][]retries.Link // the retries seen so far, by root and by original
 }
 
 func (x *retryIndex) add(l retries.Link) {
@@ -214,14 +213,29 @@ func (x *retryIndex) add(l retries.Link) {
 	}
 }
 
-// addEarlierPages adds the retries that a listing omits because of [Query].Before.
+// addEarlierPages adds the unindexed retries that a listing omits because of [Query].Before.
 func (x *retryIndex) addEarlierPages(ctx context.Context, s *coordinator.Session, f *lookup.Finder, before task.ID) error {
 	from, ok := before.Seq()
 	if !ok {
 		return nil
 	}
-	links, err := f.Links(ctx, s, from, time.Time{}, lookup.Nearby)
-	for _, l := range slices.Backward(links) {
+	links, err := f.Unindexed(ctx, s, from)
+	for _, l := range links {
+		x.add(l)
+	}
+	return err
+}
+
+// addIndexed adds the indexed retries of the selected tasks, for a view that does not read all newer tasks.
+func (x *retryIndex) addIndexed(ctx context.Context, s *coordinator.Session, tasks []Task, selects func(Task) bool) error {
+	var ids []task.ID
+	for _, t := range tasks {
+		if selects(t) {
+			ids = append(ids, t.ID, retries.LinkOf(t.ID, t.Spec).FamilyRoot())
+		}
+	}
+	links, err := lookup.Indexed(ctx, s, ids...)
+	for _, l := range links {
 		x.add(l)
 	}
 	return err
@@ -233,9 +247,7 @@ func (x *retryIndex) annotate(ctx context.Context, s *coordinator.Session, tasks
 	for i := range tasks {
 		t := &tasks[i]
 		link := retries.LinkOf(t.ID, t.Spec)
-		later := slices.Concat(x.later[t.ID], x.later[link.FamilyRoot()])
-		slices.SortFunc(later, func(a, b retries.Link) int { return task.CompareIDs(a.ID, b.ID) })
-		later = link.Later(slices.Compact(later))
+		later := link.Later(lookup.Sorted(slices.Concat(x.later[t.ID], x.later[link.FamilyRoot()])))
 		if link.IsRetry() {
 			x.add(link)
 		}

@@ -120,6 +120,10 @@ var accessTable = []struct {
 	{HistoryPath, Access{Read: RoleViewer, Write: RoleMaster, Create: RoleMaster, Delete: RoleMaster}},
 	{HistoryPath + "/*", Access{Read: RoleViewer, Write: RoleMaster}},
 
+	{RetriesPath, Access{Read: RoleViewer, Write: RoleMaster, Create: RoleMaster, Delete: RoleMaster}},
+	{RetriesPath + "/*", Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
+	{RetriesPath + "/*/*", Access{Read: RoleViewer}},
+
 	{deaths.Path, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
 	{deaths.Path + "/*", Access{Read: RoleViewer}},
 

@@ -17,6 +17,7 @@ const (
 	AssignPath  = "/assign"
 	KeysPath    = "/keys"
 	HistoryPath = "/history"
+	RetriesPath = "/retries"
 	QueuesPath  = "/queues"
 	LimitsPath  = "/limits"
 

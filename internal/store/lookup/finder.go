@@ -1,8 +1,9 @@
 // Package lookup reads a task and its retries from ZooKeeper, for package retries. Clients, masters
 // and workers share it, so that they reach the same outcome.
 //
-// A retry refers to its original, but the original is never changed. A [Finder] therefore scans the
-// specs of later tasks. Specs are immutable, so it reads each spec at most once.
+// A retry's spec refers to its original. The active master's [Indexer] stores the opposite link under /retries. A
+// [Finder] reads those links, and scans the specs of the tasks that the index does not cover: the newest tasks, or
+// all tasks under a master without an index. It caches its scans, because a spec's links never change.
 package lookup
 
 import (
@@ -22,6 +23,9 @@ import (
 // A Finder finds retries and caches its scans. The zero Finder is ready for use. It is safe for
 // concurrent use.
 type Finder struct {
+	// AskMaster returns the [Indexer.Coverage] of the active master, or the zero value. It may be nil.
+	AskMaster func(context.Context, *coordinator.Session) Coverage
+
 	once sync.Once
 	lock chan struct{} // protects the fields below; unlike a mutex, a context can interrupt the wait
 
@@ -32,15 +36,15 @@ type Finder struct {
 
 // A block holds the retries among the task numbers of one history block.
 type block struct {
-	scanned task.Seq // how many of the block's numbers have been scanned
-	links   []retries.Link
-	parents map[task.ID]bool // the tasks that the links refer to
+	from, to task.Seq // the half-open range of numbers that have been scanned
+	links    []retries.Link
+	parents  map[task.ID]bool // the tasks that the links refer to
 }
 
 // maxCached is the number of blocks and links at which the cache is discarded.
 const maxCached = 500_000
 
-// A Reach is the maximum number of tasks that a search scans. If there are more candidates, the
+// A Reach is the maximum number of unindexed tasks that a search scans. If there are more, the
 // search scans the oldest and the newest of them. A missed retry never turns a failure into a success.
 type Reach int
 
@@ -112,11 +116,19 @@ func (f *Finder) readLater(ctx context.Context, s *coordinator.Session, l retrie
 	if !ok {
 		return nil, nil
 	}
-	var later []retries.Link
-	if err := f.visitBlocks(ctx, s, seq+1, since, reach, func(b *block) {
+	covered, err := f.coverage(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	later, err := Indexed(ctx, s, l.FamilyRoot(), l.ID)
+	if err != nil {
+		return nil, err
+	}
+	later = l.Later(later)
+	if err := f.visitBlocks(ctx, s, covered, seq+1, since, reach, func(b *block) {
 		isParent := func(member retries.Link) bool { return b.parents[member.ID] }
 		if b.parents[l.FamilyRoot()] || isParent(l) || slices.ContainsFunc(later, isParent) {
-			later = l.Later(append(later, b.links...))
+			later = l.Later(Sorted(append(later, b.links...)))
 		}
 	}); err != nil {
 		return nil, err
@@ -139,33 +151,41 @@ func Read(ctx context.Context, s *coordinator.Session, links []retries.Link) (ru
 	return runs, nil
 }
 
-// Links returns the retries whose numbers are at least "from", oldest first. It may omit retries that
-// were submitted before the time "since".
-func (f *Finder) Links(ctx context.Context, s *coordinator.Session, from task.Seq, since time.Time, reach Reach) (links []retries.Link, err error) {
-	err = f.visitBlocks(ctx, s, from, since, reach, func(b *block) { links = append(links, b.links...) })
-	return slices.DeleteFunc(links, func(l retries.Link) bool { return task.CompareIDs(l.ID, from.TaskID()) < 0 }), err
+// Unindexed returns the retries from the given number on that a later call of [Indexed] may omit.
+func (f *Finder) Unindexed(ctx context.Context, s *coordinator.Session, from task.Seq) (links []retries.Link, _ error) {
+	covered, err := f.coverage(ctx, s)
+	if err == nil {
+		err = f.visitBlocks(ctx, s, covered, from, time.Time{}, Nearby, func(b *block) { links = append(links, b.links...) })
+	}
+	return links, err
 }
 
 // visitBlocks visits the blocks with the numbers from "from" on, oldest first. It may omit blocks whose
-// tasks were submitted before the time "since".
-func (f *Finder) visitBlocks(ctx context.Context, s *coordinator.Session, from task.Seq, since time.Time, reach Reach, visit func(*block)) error {
-	data, tasks, err := s.Get(ctx, task.TasksPath)
-	if errors.Is(err, coordinator.ErrNoNode) {
-		return nil
-	}
-	next := task.NextTaskSeq(data, tasks.Cversion, tasks.NumChildren).Near(from)
-	if err != nil || from.Compare(next) >= 0 {
+// tasks were submitted before the time "since", and tasks that the index covers.
+func (f *Finder) visitBlocks(ctx context.Context, s *coordinator.Session, covered Coverage, from task.Seq, since time.Time, reach Reach, visit func(*block)) error {
+	next, tasks, err := taskstore.Counter(ctx, s)
+	if err != nil || tasks.Czxid == 0 {
 		return err
+	}
+	next = next.Near(from)
+	floor := blockOf(from) // whole blocks are scanned, because they also serve other searches
+	if covered.Tree == tasks.Czxid && covered.Below.Compare(next) <= 0 {
+		floor, from = newer(floor, covered.Below), newer(from, covered.Below)
+	}
+	if from.Compare(next) >= 0 {
+		return nil
 	}
 	if from, err = skipOlder(ctx, s, from, next, since); err != nil {
 		return err
 	}
 	blocks, err := blocksToScan(ctx, s, from, next, tasks.NumChildren, reach)
 	for i := 0; i < len(blocks) && err == nil; i++ {
-		err = f.visitBlock(ctx, s, tasks.Czxid, blocks[i], next, visit)
+		err = f.visitBlock(ctx, s, tasks.Czxid, newer(floor, blocks[i]), next, visit)
 	}
 	return err
 }
+
+func newer(a, b task.Seq) task.Seq { return slices.MaxFunc([]task.Seq{a, b}, task.Seq.Compare) }
 
 // skipOlder advances "from" past tasks that were submitted before the given time, by binary search.
 func skipOlder(ctx context.Context, s *coordinator.Session, from, to task.Seq, since time.Time) (task.Seq, error) {
@@ -230,9 +250,9 @@ func existingBlocks(ctx context.Context, s *coordinator.Session) (blocks []task.
 	return blocks, nil
 }
 
-// visitBlock scans the unscanned numbers before "next" in the block that starts at "first". It then calls
+// visitBlock scans the unscanned numbers in [from, next) that belong to the block of "from". It then calls
 // the visit function, which must not keep the block.
-func (f *Finder) visitBlock(ctx context.Context, s *coordinator.Session, tree int64, first, next task.Seq, visit func(*block)) error {
+func (f *Finder) visitBlock(ctx context.Context, s *coordinator.Session, tree int64, from, next task.Seq, visit func(*block)) error {
 	f.once.Do(func() { f.lock = make(chan struct{}, 1) })
 	select {
 	case f.lock <- struct{}{}:
@@ -243,18 +263,23 @@ func (f *Finder) visitBlock(ctx context.Context, s *coordinator.Session, tree in
 	if f.blocks == nil || f.tree != tree || f.cached > maxCached {
 		f.tree, f.blocks, f.cached = tree, make(map[task.Seq]*block), 0
 	}
+	first := blockOf(from)
 	b := f.blocks[first]
-	if b == nil {
-		b = &block{parents: make(map[task.ID]bool)}
+	if b == nil || from.Compare(b.from) < 0 || from.Compare(b.to) > 0 {
+		b = &block{from: from, to: from, parents: make(map[task.ID]bool)}
 		f.blocks[first] = b
 		f.cached++
 	}
-	if n := min(next-first, task.HistoryBlock); b.scanned < n {
-		links, err := scan(ctx, s, first+b.scanned, first+n)
+	var ids []task.ID
+	for n := b.to; n.Compare(next) < 0 && blockOf(n) == first; n++ {
+		ids = append(ids, n.TaskID())
+	}
+	if len(ids) > 0 {
+		links, err := scan(ctx, s, ids)
 		if err != nil {
 			return err
 		}
-		b.scanned, b.links = n, append(b.links, links...)
+		b.to, b.links = b.to+task.Seq(len(ids)), append(b.links, links...)
 		for _, l := range links {
 			b.parents[l.Of], b.parents[l.Root] = true, true
 		}
@@ -267,40 +292,46 @@ func (f *Finder) visitBlock(ctx context.Context, s *coordinator.Session, tree in
 // marker occurs in the encoded spec of every retry.
 const marker = "retry_"
 
-// scan returns the retries from "from" up to, but excluding, "to". All of these numbers belong to one
-// history block. The history is read last, so that scan finds a task that moves there in the meantime.
-func scan(ctx context.Context, s *coordinator.Session, from, to task.Seq) (links []retries.Link, err error) {
-	var paths []string
-	for seq := from; seq != to; seq++ {
-		paths = append(paths, task.Path(seq.TaskID()))
+// parseLink returns the link in an encoded spec, or nil if the task is no retry.
+func parseLink(n task.Seq, data []byte) *retries.Link {
+	if !bytes.Contains(data, []byte(marker)) {
+		return nil
 	}
-	missing := make(map[task.ID]bool)
-	for i, got := range s.GetEach(ctx, paths) {
-		id := (from + task.Seq(i)).TaskID()
-		switch {
+	spec, _ := task.ParseSpec(data) // an invalid spec is no retry
+	if link := retries.LinkOf(n.TaskID(), spec); link.IsRetry() {
+		return &link
+	}
+	return nil
+}
+
+// scan returns the retries among the given tasks, oldest first. The history is read last, so that scan finds a
+// task that moves there in the meantime.
+func scan(ctx context.Context, s *coordinator.Session, ids []task.ID) (links []retries.Link, err error) {
+	missing, blocks := make(map[task.ID]bool), make(map[task.Seq]bool)
+	for i, got := range taskstore.Specs(ctx, s, ids...) {
+		n, _ := ids[i].Seq()
+		switch link := parseLink(n, got.Bytes); {
+		case link != nil:
+			links = append(links, *link)
 		case errors.Is(got.Err, coordinator.ErrNoNode):
-			missing[id] = true
-		case errors.Is(got.Err, coordinator.ErrNoAuth):
-		case got.Err != nil:
+			missing[ids[i]], blocks[task.HistoryOf(n)] = true, true
+		case got.Err != nil && !errors.Is(got.Err, coordinator.ErrNoAuth):
 			return nil, got.Err
-		case bytes.Contains(got.Bytes, []byte(marker)):
-			spec, _ := task.ParseSpec(got.Bytes) // an invalid spec is no retry
-			links = append(links, retries.LinkOf(id, spec))
 		}
 	}
-	if len(missing) > 0 {
-		history, err := taskstore.History(ctx, s, task.HistoryOf(from))
+	for n := range blocks {
+		history, err := taskstore.History(ctx, s, n)
 		if err != nil {
 			return nil, err
 		}
 		for _, f := range history.Having(marker) {
-			if spec, _ := f.Known(); missing[f.ID] {
-				links = append(links, retries.LinkOf(f.ID, spec))
+			spec, _ := f.Known()
+			if link := retries.LinkOf(f.ID, spec); missing[f.ID] && link.IsRetry() {
+				links = append(links, link)
 			}
 		}
 	}
-	slices.SortFunc(links, func(a, b retries.Link) int { return task.CompareIDs(a.ID, b.ID) })
-	return slices.DeleteFunc(links, func(l retries.Link) bool { return !l.IsRetry() }), nil
+	return Sorted(links), nil
 }
 
 // A Client is a [Finder] that outlives sessions.

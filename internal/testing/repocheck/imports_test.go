@@ -7,7 +7,7 @@ import (
 )
 
 // sharedByRoles lists the packages that the master, the worker and the client may all import.
-const sharedByRoles = "internal/policy/parent internal/data/blobstore internal/store/attempts internal/data/dependency internal/policy/retries internal/store/lookup internal/policy/workflow coordinator task/... direct httpguard boottime machine metrics internal/security/certexpiry internal/sys/procmetrics internal/security/seal internal/store/outbox"
+const sharedByRoles = "internal/policy/parent internal/data/blobstore internal/store/attempts internal/data/dependency internal/policy/retries internal/store/lookup internal/store/taskstore internal/policy/workflow coordinator task/... direct httpguard boottime machine metrics internal/security/certexpiry internal/sys/procmetrics internal/security/seal internal/store/outbox"
 
 // importRules limits which packages of this module a package may import. Every rule that matches
 // a package applies to it. Test files are exempt.
@@ -25,7 +25,8 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"internal/ops/...", "internal/ops/... internal/data/inputs internal/security/audit internal/policy/placement submit/... jobscript taskfile values " + sharedByRoles, "operations are built on the client"},
 
 	{"internal/autoscale", "internal/policy/placement coordinator task metrics", "the autoscaler needs only a session and the placement rules"},
-	{"internal/store/lookup", "internal/policy/retries coordinator task/...", "all roles share the search for retries"},
+	{"internal/store/taskstore", "internal/policy/placement internal/policy/workflow coordinator task/...", "all roles share the task store"},
+	{"internal/store/lookup", "internal/store/taskstore internal/policy/retries coordinator task/...", "all roles share the search for retries"},
 
 	{"internal/data/blobstore", "coordinator task/... direct metrics internal/store/attempts", "every role uses the blob store"},
 
