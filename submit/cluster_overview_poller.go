@@ -46,6 +46,8 @@ const (
 	monitorFailures = 500  // failed tasks kept in the cache
 	monitorSearch   = 200  // earlier failures to load from the newest 5,000 tasks, during the second poll
 	monitorRereads  = 50   // waiting tasks reread per poll, to detect holds
+
+	monitorRetryPolls = 10 // polls between reads of the retry index
 )
 
 // A Monitor polls the queue. It caches data that cannot change, so the cost of a poll depends on
@@ -56,6 +58,7 @@ type Monitor struct {
 	tasksCzxid  int64 // zxid that created /tasks
 	known       map[task.ID]Task
 	assignments taskstore.Assignments // as of the previous poll
+	indexed     retryIndex
 	progress    *progressCache
 	newest      newestWindow
 }
@@ -83,7 +86,7 @@ func (m *Monitor) poll(ctx context.Context, s *coordinator.Session) (o Overview,
 	}
 	if m.tasksCzxid != stat.Czxid || m.known == nil { // a recreated /tasks reuses task numbers, so reset the cache
 		m.tasksCzxid, m.known, m.assignments, m.progress = stat.Czxid, make(map[task.ID]Task), nil, m.c.newProgressCache()
-		m.newest = newestWindow{}
+		m.newest, m.indexed = newestWindow{}, retryIndex{}
 	}
 	m.polls++
 	if _, o.Leads, err = s.Exists(ctx, task.MasterPath); err != nil {
@@ -114,12 +117,13 @@ func (m *Monitor) poll(ctx context.Context, s *coordinator.Session) (o Overview,
 		}
 	}
 	o.Tasks = m.tasks(ctx, assignments)
-	var retried retryIndex
-	// The retry of an old failure may have left the overview.
-	isOldFailure := func(t Task) bool { return task.Status(t.State).IsFailure() && time.Since(t.Ended) > OverviewSpan }
-	if err = retried.addIndexed(ctx, s, o.Tasks, isOldFailure); err != nil {
-		return o, err
+	if m.polls%monitorRetryPolls == 0 { // the retry of an old failure may have left the overview
+		m.indexed = retryIndex{}
+		if err = m.indexed.addIndexed(ctx, s, o.Tasks, Task.isUnsuccessful); err != nil {
+			return o, err
+		}
 	}
+	retried := retryIndex{maps.Clone(m.indexed.later)}
 	if err = retried.annotate(ctx, s, o.Tasks); err != nil {
 		return o, err
 	}

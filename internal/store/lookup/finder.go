@@ -168,8 +168,8 @@ func (f *Finder) visitBlocks(ctx context.Context, s *coordinator.Session, covere
 		return err
 	}
 	next = next.Near(from)
-	floor := blockOf(from) // whole blocks are scanned, because they also serve other searches
-	if covered.Tree == tasks.Czxid && covered.Below.Compare(next) <= 0 {
+	floor := blockOf(from)                                                      // whole blocks are scanned, because they also serve other searches
+	if covered.Tree == tasks.Czxid && covered.Below.Compare(next+maxGap) <= 0 { // the master may be ahead of this server
 		floor, from = newer(floor, covered.Below), newer(from, covered.Below)
 	}
 	if from.Compare(next) >= 0 {
