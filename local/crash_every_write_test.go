@@ -86,6 +86,7 @@ var uncoveredWrites = map[string]string{
 	"master delete /private-secrets": "no operation deletes an owner's znode",
 	"master create /webhooks":        "an administrator makes these writes, as the scenario's client does", "master create /webhooks/hosts": "see /webhooks",
 	"master delete /webhooks/hosts": "see /webhooks", "master set /webhooks/hosts/*": "see /webhooks",
+	"master delete /retries": "needs an hour; package internal/store/lookup tests the sweep", "master delete /retries/*": "see /retries",
 	"master delete /removals": "needs 1,000 removals; it is part of the transaction that creates a removal record",
 }
 

@@ -36,6 +36,7 @@ var scenarioSteps = []scenarioStep{
 	{"a task is tried again", func(ctx context.Context, _ *scenario, c *submit.Client) error {
 		return submitAndExpect(ctx, c, task.Spec{Key: "retried", Handler: "try twice", Retries: 3}, task.StatusDone)
 	}},
+	{"retries are indexed", indexRetries},
 	{"a task runs at most once", func(ctx context.Context, _ *scenario, c *submit.Client) error {
 		return submitAndExpect(ctx, c, task.Spec{Key: "once", Handler: "succeed", AtMostOnce: true}, task.StatusDone, task.StatusLost)
 	}},

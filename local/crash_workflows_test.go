@@ -100,3 +100,15 @@ func expectTasks(ctx context.Context, c *submit.Client, name string, n int, want
 	}
 	return nil
 }
+
+// indexRetries submits two retries, so that the master creates and then updates the index.
+func indexRetries(ctx context.Context, d *scenario, c *submit.Client) (err error) {
+	original := task.Seq(0).TaskID()
+	for i := 0; i < 2 && err == nil; i++ {
+		var h *submit.Handle
+		if h, err = c.Submit(ctx, task.Spec{Key: fmt.Sprint("retry ", i), Handler: "succeed", RetryOf: original}); err == nil {
+			err = d.shell.AwaitExists(ctx, fmt.Sprint(task.RetriesPath, "/", original, "/", h.ID()))
+		}
+	}
+	return err
+}

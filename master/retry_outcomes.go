@@ -25,6 +25,21 @@ func newRetryState(s *coordinator.Session, term *coordinator.Term) *retryState {
 	return r
 }
 
+// indexSpecs passes the specs of new tasks, by name, to the retry index of the current term.
+func (c *candidate) indexSpecs(specs map[string]coordinator.Got) {
+	for name, got := range specs {
+		if n, ok := task.ParseSeq(name); ok {
+			c.reader.indexSpec(n, &got)
+		}
+	}
+}
+
+func (r reader) indexSpec(n task.Seq, spec *coordinator.Got) {
+	if r.retries != nil && spec.Err == nil {
+		r.retries.index.Observe(n, spec.Bytes)
+	}
+}
+
 // executeInTurn is like [writer.execute], but serializes the batches that end arrays. If an array and
 // its retry ended concurrently, each would leave the success hook to the other.
 func (w writer) executeInTurn(ctx context.Context, moves []board.Move) ([]board.Outcome, error) {

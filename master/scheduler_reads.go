@@ -47,8 +47,8 @@ func (r reader) answerAll(ctx context.Context, questions []board.Question, answe
 	var rest sync.WaitGroup
 	for i := range firsts {
 		q, first := &questions[i], &firsts[i]
-		if r.retries != nil && beginsWithSpec(*q) && first.Err == nil {
-			r.retries.index.Observe(q.Unit.Task, first.Bytes)
+		if beginsWithSpec(*q) {
+			r.indexSpec(q.Unit.Task, first)
 		}
 		// Fill in the result in place, because it is too large to copy for every task.
 		done = slices.Grow(done, 1)[:len(done)+1]

@@ -91,6 +91,7 @@ func (m *Master) campaign(ctx context.Context, s *coordinator.Session) error {
 	c.wg.Go(func() { c.blobs.Run(following, c.direct) })
 	c.wg.Go(func() {
 		f := &watcher{s: s, updates: c.updates, dead: newWorkerMonitor(c).awaitDeath, leads: &c.leads, debouncer: c.debouncer}
+		f.specsRead = c.indexSpecs
 		f.run(following)
 	})
 	for {

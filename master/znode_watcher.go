@@ -37,6 +37,9 @@ type watcher struct {
 	leads     *atomic.Bool // while true, the specs of new tasks are read on arrival
 	debouncer *debouncer   // delays the listing of workers' assignments
 
+	// The specsRead function runs on the event loop, and receives the specs that were read on arrival.
+	specsRead func(map[string]coordinator.Got)
+
 	// The dead function blocks until a worker instance is certainly dead; see direct.AwaitDeath.
 	dead func(ctx context.Context, instance string, at task.Direct) error
 }
@@ -54,6 +57,7 @@ func (f *watcher) run(ctx context.Context) {
 					b.TasksAdded(e.Names)
 				}
 				b.TasksRead(read, e.ReadSince)
+				f.specsRead(e.Read)
 			})
 		}
 	})

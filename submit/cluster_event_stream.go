@@ -239,7 +239,7 @@ func (l *eventLog) poll(ctx context.Context, s *coordinator.Session) (events []E
 	if err != nil {
 		return nil, err
 	}
-	workers, err := taskstore.BusyWorkers(ctx, s)
+	workers, err := taskstore.BusyWorkers(ctx, s, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -35,7 +34,7 @@ type Current struct {
 func (h *Handle) Current(ctx context.Context) (Current, error) {
 	var cur Current
 	err := h.withSession(ctx, func(s *coordinator.Session) (err error) {
-		cur, err = findCurrent(ctx, s, h.id)
+		cur, err = h.c.findCurrent(ctx, s, h.id)
 		return err
 	})
 	if err != nil {
@@ -45,9 +44,9 @@ func (h *Handle) Current(ctx context.Context) (Current, error) {
 }
 
 // findCurrent implements [Handle.Current].
-func findCurrent(ctx context.Context, s *coordinator.Session, id task.ID) (Current, error) {
+func (c *Client) findCurrent(ctx context.Context, s *coordinator.Session, id task.ID) (Current, error) {
 	for {
-		workers, err := taskstore.BusyWorkers(ctx, s)
+		workers, err := taskstore.BusyWorkers(ctx, s, c.master.holders, id)
 		if err != nil {
 			return Current{}, err
 		}
@@ -154,34 +153,24 @@ func (h *Handle) AttemptOutput(ctx context.Context, number int, stream Stream, w
 // findAttempt returns a result that describes a finished attempt. The error wraps [ErrNoAttempt] if
 // the attempt has no record.
 func (h *Handle) findAttempt(ctx context.Context, number int) (Result, error) {
-	var a task.Attempt
-	err := h.withSession(ctx, func(s *coordinator.Session) error {
-		data, _, err := s.Get(ctx, task.AttemptPath(h.id, number))
-		a = task.ParseAttempt(data)
-		return err
-	})
-	if err == nil {
-		return Result{ID: h.id, Attempts: number, Last: a}, nil
-	}
-	if !errors.Is(err, coordinator.ErrNoNode) {
+	t, err := h.load(ctx, taskstore.Parts{Attempt: number})
+	switch {
+	case err != nil:
 		return Result{}, fmt.Errorf("submit: %s: %w", h.id, err)
-	}
-	switch r, err := h.Result(ctx); { // The task may be in the history.
-	case err == nil && r.Attempts == number:
-		return r, nil
-	case err == nil && number > 0 && number < r.Attempts:
+	case t.Place == taskstore.Archived && t.LastNumber == number, t.IsFinished() && t.LastNumber == 0 && number == 0:
+		return resultOf(t), nil
+	case number > 0 && t.Last().Number == number:
+		return Result{ID: h.id, Attempts: number, Last: t.Last().Attempt}, nil
+	case t.IsFinished() && number > 0 && number < t.LastNumber:
 		// The history keeps only the last attempt, and attempts that do not count as retries are
 		// pruned; see [task.Attempt.IsFree].
-		return Result{}, fmt.Errorf("submit: %s: %w: attempt %d is no longer stored; the last attempt is %d", h.id, ErrNoAttempt, number, r.Attempts)
-	case err != nil && !errors.Is(err, ErrNotEnded):
-		return Result{}, err
+		return Result{}, fmt.Errorf("submit: %s: %w: attempt %d is no longer stored; the last attempt is %d", h.id, ErrNoAttempt, number, t.LastNumber)
 	}
 	return Result{}, fmt.Errorf("submit: %s: %w: %d", h.id, ErrNoAttempt, number)
 }
 
 // [Handle.Follow] polls for the task's worker at an interval that grows from minFollowPoll, which
-// catches short tasks, to maxFollowPoll. A watch is not possible: there is no index from tasks to
-// workers, so each poll lists every worker's assignments.
+// catches short tasks, to maxFollowPoll. A watch is not possible, because any worker may get the task.
 const (
 	minFollowPoll = 50 * time.Millisecond
 	maxFollowPoll = time.Second
@@ -326,28 +315,13 @@ func (h *Handle) catchUp(ctx context.Context, now *followState, upTo int, f Foll
 	if first > upTo {
 		return
 	}
-	var numbers []int
-	_ = h.withSession(ctx, func(s *coordinator.Session) error { // on failure, the next poll retries
-		names, err := children(ctx, s, task.Path(h.id))
-		numbers = nil
-		for _, name := range names {
-			if n, ok := task.AttemptNumber(name); ok && n >= first && n <= upTo {
-				numbers = append(numbers, n)
-			}
+	t, _ := h.load(ctx, taskstore.Parts{Attempts: taskstore.AllAttempts}) // on failure, the next poll retries
+	for _, a := range t.Attempts {
+		if a.Number < first || a.Number > upTo || ctx.Err() != nil {
+			continue
 		}
-		return err
-	})
-	slices.Sort(numbers)
-	for _, n := range numbers {
-		if ctx.Err() != nil {
-			return
-		}
-		r, err := h.findAttempt(ctx, n)
-		if err == nil {
-			err = h.copyRest(ctx, r, now, f)
-		}
-		if err != nil {
-			h.c.log.Debug().Str("task", string(h.id)).Int("attempt", n).Err(err).Msg("output of an earlier attempt is incomplete")
+		if err := h.copyRest(ctx, Result{ID: h.id, Attempts: a.Number, Last: a.Attempt}, now, f); err != nil {
+			h.c.log.Debug().Str("task", string(h.id)).Int("attempt", a.Number).Err(err).Msg("output of an earlier attempt is incomplete")
 		}
 	}
 }

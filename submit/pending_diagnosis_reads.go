@@ -72,13 +72,16 @@ func (c *Client) diagnose(ctx context.Context, s *coordinator.Session, id task.I
 	if err := c.readCluster(ctx, s, depth, o); err != nil {
 		return t, err
 	}
-	if o.waits() && o.isOnWorker() { // the task must not appear to wait for its own slot
-		t, err = c.loadInto(ctx, s, id, o)
+	if o.waits() {
+		err = c.readObstacles(ctx, s, t, o)
+	}
+	// The cluster's state is newer than the snapshot. The task must not appear to wait for its own slot or steps.
+	if err == nil && o.waits() && (o.isOnWorker() || t.IsOutdated(ctx, s)) {
+		if t, err = c.loadInto(ctx, s, id, o); err == nil && o.waits() {
+			err = c.readObstacles(ctx, s, t, o)
+		}
 	}
 	if err != nil || !o.waits() {
-		return t, err
-	}
-	if err := c.readObstacles(ctx, s, t, o); err != nil {
 		return t, err
 	}
 	c.master.readPosition(ctx, s, o)

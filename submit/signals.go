@@ -36,7 +36,7 @@ func (c *Client) SignalCommands(ctx context.Context, id task.ID, positions []arr
 	for try := 1; err == nil; try++ {
 		var requests map[string]signals.Request
 		if err = c.withSession(ctx, func(s *coordinator.Session) (err error) {
-			requests, err = signalRequests(ctx, s, id, positions, action)
+			requests, err = c.signalRequests(ctx, s, id, positions, action)
 			return err
 		}); err != nil {
 			break
@@ -55,8 +55,8 @@ func (c *Client) SignalCommands(ctx context.Context, id task.ID, positions []arr
 }
 
 // signalRequests returns one request for each worker instance that holds a selected part of the task.
-func signalRequests(ctx context.Context, s *coordinator.Session, id task.ID, positions []array.Range, action signals.Action) (map[string]signals.Request, error) {
-	workers, err := taskstore.BusyWorkers(ctx, s)
+func (c *Client) signalRequests(ctx context.Context, s *coordinator.Session, id task.ID, positions []array.Range, action signals.Action) (map[string]signals.Request, error) {
+	workers, err := taskstore.BusyWorkers(ctx, s, c.master.holders, id)
 	holders := make(map[task.ID]string)
 	for _, w := range workers {
 		for _, name := range w.Units {

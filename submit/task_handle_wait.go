@@ -214,7 +214,11 @@ func (c *Client) readResult(ctx context.Context, s *coordinator.Session, id task
 	if err == nil && !t.IsFinished() {
 		err = ErrNotEnded
 	}
-	return Result{ID: id, Status: t.Status, Ended: t.Ended, Attempts: t.LastNumber, Last: t.Last().Attempt}, err
+	return resultOf(t), err
+}
+
+func resultOf(t taskstore.Snapshot) Result {
+	return Result{ID: t.ID, Status: t.Status, Ended: t.Ended, Attempts: t.LastNumber, Last: t.Last().Attempt}
 }
 
 // load returns a snapshot of the task, without its assignment.

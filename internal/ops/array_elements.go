@@ -169,7 +169,17 @@ func (d Direct) Elements(ctx context.Context, s Selection) (l ElementList, err e
 	if err := d.load(ctx, &s); err != nil {
 		return l, err
 	}
-	index, unfinished := make(map[int]int), false // index maps a position to its entry in the list.
+	var running map[int]submit.RunningElement
+	if s.hasUnfinished() {
+		// The states are read last, so that an element that finishes in between does not appear to wait.
+		if running, err = s.array.RunningElements(ctx); err == nil {
+			s.progress, err = s.array.Progress(ctx)
+		}
+		if err != nil {
+			return l, err
+		}
+	}
+	index := make(map[int]int) // index maps a position to its entry in the list.
 	for _, r := range s.Ranges {
 		for position := r.First; position <= r.Last; position++ {
 			value, err := s.array.Value(ctx, position)
@@ -181,7 +191,7 @@ func (d Direct) Elements(ctx context.Context, s Selection) (l ElementList, err e
 			if value != nil {
 				e.Value = valueText(s.Shape, position, value)
 			}
-			index[position], unfinished = len(l.Elements), unfinished || status == ""
+			index[position] = len(l.Elements)
 			l.Elements = append(l.Elements, e)
 		}
 	}
@@ -194,10 +204,6 @@ func (d Direct) Elements(ctx context.Context, s Selection) (l ElementList, err e
 	}); err != nil {
 		l.Warning = err.Error()
 	}
-	if !unfinished {
-		return l, nil
-	}
-	running, err := s.array.RunningElements(ctx)
 	for position, r := range running {
 		if i, ok := index[position]; ok && l.Elements[i].State == submit.StateWaiting {
 			e := &l.Elements[i] // Replace the whole entry, because its Record field would describe an earlier attempt.
@@ -205,6 +211,17 @@ func (d Direct) Elements(ctx context.Context, s Selection) (l ElementList, err e
 		}
 	}
 	return l, err
+}
+
+func (s Selection) hasUnfinished() bool {
+	for _, r := range s.Ranges {
+		for state := range s.progress.Letters(r).All() {
+			if state.Status() == "" {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // ElementCounts counts all elements of the array by their current state. It uses only the

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -17,125 +16,6 @@ import (
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
-
-// A read performs one operation on a task, and summarizes the part of the result that must be
-// consistent.
-type read func(ctx context.Context, q ops.Queue, id task.ID) (any, error)
-
-func describeTask(t ops.Task) string {
-	return fmt.Sprint(t.ID.Short(), " finished=", !t.Ended.IsZero(), " attempts=", t.Attempts, " ")
-}
-
-func describeTasks(tasks []ops.Task, id task.ID) (s string) {
-	for _, t := range tasks {
-		if t.ID == id {
-			s += describeTask(t)
-		}
-	}
-	return s
-}
-
-// selecting returns a read that selects all elements of an array and then calls f.
-func selecting(f func(ctx context.Context, q ops.Queue, s ops.Selection) (any, error)) read {
-	return func(ctx context.Context, q ops.Queue, id task.ID) (any, error) {
-		s, err := q.Select(ctx, id)
-		if err != nil {
-			return nil, err
-		}
-		return f(ctx, q, s)
-	}
-}
-
-var reads = map[string]read{
-	"List": func(ctx context.Context, q ops.Queue, id task.ID) (any, error) {
-		l, err := q.List(ctx, submit.Query{})
-		return describeTasks(l.Tasks, id), err
-	},
-	"Lookup": func(ctx context.Context, q ops.Queue, id task.ID) (any, error) {
-		tasks, err := q.Lookup(ctx, []task.ID{id})
-		return describeTasks(tasks, id), err
-	},
-	"Describe": func(ctx context.Context, q ops.Queue, id task.ID) (any, error) {
-		d, err := q.Describe(ctx, id, ops.Lookups{Retry: true, Pending: true})
-		if d.Current != nil {
-			return fmt.Sprint(describeTask(d.Task), len(d.Runs), " running ", d.Current.Number), err
-		}
-		return fmt.Sprint(describeTask(d.Task), len(d.Runs)), err
-	},
-	"Outcome": func(ctx context.Context, q ops.Queue, id task.ID) (any, error) {
-		o, err := q.Outcome(ctx, id)
-		return o.Status, err
-	},
-	"Explain": func(ctx context.Context, q ops.Queue, id task.ID) (any, error) {
-		_, err := q.Explain(ctx, id)
-		return nil, err
-	},
-	"PendingReason": func(ctx context.Context, q ops.Queue, id task.ID) (any, error) {
-		_, err := q.PendingReason(ctx, id)
-		return nil, err
-	},
-	"Running": func(ctx context.Context, q ops.Queue, id task.ID) (any, error) {
-		_, err := q.Running(ctx, []task.ID{id})
-		return nil, err
-	},
-	"Result": func(ctx context.Context, q ops.Queue, id task.ID) (any, error) {
-		r, err := q.Result(ctx, ops.Ref{ID: id})
-		return fmt.Sprint(r.Status, r.Attempts, r.Last.Outcome), err
-	},
-	"ResultValue": func(ctx context.Context, q ops.Queue, id task.ID) (any, error) {
-		value, err := q.ResultValue(ctx, id)
-		return string(value), err
-	},
-	"Progress": func(ctx context.Context, q ops.Queue, id task.ID) (any, error) {
-		_, err := q.Progress(ctx, ops.Ref{ID: id})
-		if errors.Is(err, submit.ErrNoProgress) {
-			err = nil
-		}
-		return nil, err
-	},
-	"Peek": func(ctx context.Context, q ops.Queue, id task.ID) (any, error) {
-		_, err := q.Peek(ctx, id, submit.Stdout, io.Discard)
-		return nil, err
-	},
-	"AttemptOutput": func(ctx context.Context, q ops.Queue, id task.ID) (any, error) {
-		var out strings.Builder
-		err := q.AttemptOutput(ctx, id, 1, submit.Stdout, &out)
-		return out.String(), err
-	},
-	"Steps": func(ctx context.Context, q ops.Queue, id task.ID) (any, error) {
-		steps, err := q.Steps(ctx, id)
-		return len(steps), err
-	},
-	"Elements": selecting(func(ctx context.Context, q ops.Queue, s ops.Selection) (any, error) {
-		l, err := q.Elements(ctx, s)
-		return len(l.Elements), err
-	}),
-	"ElementCounts": selecting(func(ctx context.Context, q ops.Queue, s ops.Selection) (any, error) {
-		c, err := q.ElementCounts(ctx, s)
-		return fmt.Sprint(c.Left, c.Done, c.Failed, c.Cancelled), err
-	}),
-	"ElementResults": selecting(func(ctx context.Context, q ops.Queue, s ops.Selection) (any, error) {
-		n := 0
-		err := q.ElementResults(ctx, s, func(ops.ElementResult) error { n++; return nil })
-		return n, err
-	}),
-	"ElementFailures": func(ctx context.Context, q ops.Queue, id task.ID) (any, error) {
-		_, err := q.ElementFailures(ctx, id)
-		return nil, err
-	},
-	"Monitor": func(ctx context.Context, q ops.Queue, _ task.ID) (any, error) {
-		_, err := q.Monitor()(ctx)
-		return nil, err
-	},
-	"Workers": func(ctx context.Context, q ops.Queue, _ task.ID) (any, error) {
-		_, err := q.Workers(ctx)
-		return nil, err
-	},
-	"Queues": func(ctx context.Context, q ops.Queue, _ task.ID) (any, error) {
-		_, _, err := q.Queues(ctx)
-		return nil, err
-	},
-}
 
 // A change is an ordinary event in the life of a task.
 type change struct {
@@ -166,17 +46,34 @@ var changes = []change{
 	{name: "is removed", finished: true, apply: func(c *steppedCluster, id task.ID) { c.control(ops.Remove, id) }},
 }
 
+const released = "0 waiting finished=false attempts=0 last= counts=<nil>"
+
+// between holds the results that are correct while a change is under way, by change and by read.
+var between = map[string]map[string]string{
+	"starts": {"List": released, "All": released, "Monitor": released},
+
+	// The handler has returned its output, and the worker has not reported the attempt yet.
+	"succeeds":             {"Peek": `true"ok"`},
+	"fails and is retried": {"Peek": `true"ok"`},
+
+	// Steps are removed before their workflow.
+	"is removed": {"Steps": "2 steps: 1 deleted finished=false attempts=0 last= counts=<nil>"},
+}
+
 // maxRequests is more than any of the reads sends.
 const maxRequests = 100
 
 // Most operations send several requests. If the task changes between any two of them, the operation
-// must return what it returns before the change or after the change.
+// must return what it returns before, during or after the change.
 func TestLongReadsDuringChange(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts about 700 clusters; not tested: reads that overlap a change")
+	}
 	one := task.Spec{Handler: "step", Retries: 1, Backoff: task.Backoff{First: task.Duration(time.Millisecond)}}
-	array := one
-	array.Array = &task.Array{Count: 2}
-	workflow := task.Spec{Workflow: &task.Workflow{Plan: []task.Step{{Name: "a", Spec: one}, {Name: "b", Spec: array}}}}
-	for kind, spec := range map[string]task.Spec{"task": one, "array": array, "workflow": workflow} {
+	many := one
+	many.Array = &task.Array{Count: 2}
+	workflow := task.Spec{Workflow: &task.Workflow{Plan: []task.Step{{Name: "a", Spec: one}, {Name: "b", Spec: many}}}}
+	for kind, spec := range map[string]task.Spec{"task": one, "array": many, "workflow": workflow} {
 		for _, change := range changes {
 			if spec.Array != nil && change.name == "moves to the history" {
 				continue // An array stays in /tasks for the history's whole age limit.
@@ -193,7 +90,7 @@ func TestLongReadsDuringChange(t *testing.T) {
 					var during map[string]string
 					synctest.Test(t, func(t *testing.T) { during, unfinished = readDuring(t, spec, change, requests, unfinished) })
 					for name, got := range during {
-						if strings.HasPrefix(got, unexpected) || got != before[name] && got != after[name] {
+						if strings.HasPrefix(got, unexpected) || got != before[name] && got != after[name] && got != between[change.name][name] {
 							t.Errorf("%s, change after %d requests: %q, want %q or %q", name, requests, got, before[name], after[name])
 						}
 					}
@@ -208,11 +105,12 @@ func TestLongReadsDuringChange(t *testing.T) {
 // requests.
 func readDuring(t *testing.T, spec task.Spec, change change, requests int, reads map[string]read) (results map[string]string, interrupted map[string]read) {
 	c := startSteppedCluster(t)
-	spec.Held = change.held
+	spec.Held, spec.Key = change.held, taskKey
 	id := c.submit(spec)
 	if change.finished {
 		c.finishAttempts(nil)
 	}
+	ctx, stopWaiting := context.WithCancel(t.Context())
 	resume := make(chan struct{})
 	var running sync.WaitGroup
 	var mu sync.Mutex // protects the two maps
@@ -230,7 +128,7 @@ func readDuring(t *testing.T, spec task.Spec, change change, requests int, reads
 			<-resume
 		})
 		running.Go(func() {
-			result := summarize(read(t.Context(), q, id))
+			result := summarize(read(ctx, q, id))
 			mu.Lock()
 			defer mu.Unlock()
 			results[name] = result
@@ -239,6 +137,8 @@ func readDuring(t *testing.T, spec task.Spec, change change, requests int, reads
 	synctest.Wait()
 	change.apply(c, id)
 	close(resume)
+	time.Sleep(5 * time.Second)
+	stopWaiting()
 	running.Wait()
 	return results, interrupted
 }
@@ -251,7 +151,10 @@ func summarize(value any, err error) string {
 	if err == nil {
 		return fmt.Sprint(value)
 	}
-	for _, sentinel := range []error{submit.ErrNoTask, submit.ErrNotEnded, submit.ErrNoAttempt, submit.ErrNoArray, submit.ErrNoWorkflow, ops.ErrElementsGone} {
+	for _, sentinel := range []error{
+		context.Canceled, submit.ErrNoProgress, submit.ErrNoFiles, submit.ErrFilesIncomplete,
+		submit.ErrNoTask, submit.ErrNotEnded, submit.ErrNoAttempt, submit.ErrNoArray, submit.ErrNoWorkflow, ops.ErrElementsGone,
+	} {
 		if errors.Is(err, sentinel) {
 			return sentinel.Error()
 		}

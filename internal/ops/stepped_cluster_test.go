@@ -1,6 +1,7 @@
 package ops_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"io"
@@ -190,7 +191,9 @@ func relay(server net.Conn, admit func()) net.Conn {
 	go func() {
 		defer server.Close()
 		for frame := range frames {
-			admit()
+			if !bytes.Contains(frame, []byte("/task--")) { // Searches probe many numbers before the first task.
+				admit()
+			}
 			_, _ = server.Write(frame) // The client notices a closed connection when it reads.
 		}
 	}()

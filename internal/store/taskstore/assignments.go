@@ -70,15 +70,16 @@ func Locate(ctx context.Context, s *coordinator.Session, master Locator, ids []t
 
 // AllAssignments returns the assignments of all tasks. It takes up to two reads per worker.
 func AllAssignments(ctx context.Context, s *coordinator.Session) (Assignments, error) {
-	workers, err := BusyWorkers(ctx, s)
+	workers, err := BusyWorkers(ctx, s, nil)
 	if err == nil {
 		err = readRegistrations(ctx, s, workers)
 	}
 	return AssignmentsOf(workers), err
 }
 
-// BusyWorkers returns the workers that have assignments, without their registrations.
-func BusyWorkers(ctx context.Context, s *coordinator.Session) ([]placement.Worker, error) {
+// BusyWorkers returns the workers that have assignments, without their registrations. If tasks are given and the
+// cluster is large, it asks the master, and omits the workers that hold none of them.
+func BusyWorkers(ctx context.Context, s *coordinator.Session, master Locator, ids ...task.ID) ([]placement.Worker, error) {
 	instances, _, err := s.Children(ctx, task.AssignPath)
 	if err != nil {
 		return nil, ignoreMissing(err)
@@ -86,6 +87,11 @@ func BusyWorkers(ctx context.Context, s *coordinator.Session) ([]placement.Worke
 	workers := make([]placement.Worker, len(instances))
 	for i, instance := range instances {
 		workers[i].Instance = instance
+	}
+	if len(ids) > 0 && len(workers) > FewWorkers {
+		if holders, ok := master(ctx, s, ids); ok {
+			workers = holders
+		}
 	}
 	err = readUnits(ctx, s, workers)
 	return slices.DeleteFunc(workers, func(w placement.Worker) bool { return len(w.Units) == 0 }), err
@@ -245,6 +251,11 @@ func LoadAssigned(ctx context.Context, s *coordinator.Session, master Locator, i
 	}
 }
 
+// IsOutdated reports whether the znodes of an unfinished task may have changed. An assignment is no such change.
+func (t *Snapshot) IsOutdated(ctx context.Context, s *coordinator.Session) bool {
+	return t.checkUnchanged(ctx, s) != nil
+}
+
 // checkUnchanged returns errChanged or [coordinator.ErrNoNode] if the snapshot of an unfinished task is outdated.
 func (t *Snapshot) checkUnchanged(ctx context.Context, s *coordinator.Session) error {
 	now := Stats(ctx, s, t.ID)[0]
@@ -252,7 +263,7 @@ func (t *Snapshot) checkUnchanged(ctx context.Context, s *coordinator.Session) e
 	case now.Err != nil || now.Stat == t.stat:
 		return now.Err
 	case t.Spec.Array != nil && t.Assignment.Instance != "" && !t.Held: // its children change all the time
-		return nil
+		return expectMissing(s.ReadEach(ctx, []coordinator.Read{coordinator.ReadExists(task.StatusPath(t.ID))})[0])
 	}
 	return errChanged
 }

@@ -71,13 +71,14 @@ type Snapshot struct {
 // Parts selects the optional parts of a snapshot.
 type Parts struct {
 	Attempts int                    // how many of the newest attempts to read
+	Attempt  int                    // the number of one more attempt to read
 	Children func(name string) bool // selects further children of the task's znode; may be nil
 }
 
 // AllAttempts is the value of [Parts].Attempts that selects every attempt.
 const AllAttempts = math.MaxInt
 
-// Last returns the last finished attempt, or the zero value if none was read.
+// Last returns the newest of the attempts that were read, or the zero value.
 func (t *Snapshot) Last() Attempt {
 	if len(t.Attempts) == 0 {
 		return Attempt{}
@@ -224,7 +225,7 @@ func (l *loader) readChild(t *Snapshot, name string, isFinished bool) {
 		apply = func(got coordinator.Got) { t.Counts = new(array.ParseCounts(got.Bytes)) }
 	case name == manifestName && t.Spec.Workflow != nil:
 		apply = func(got coordinator.Got) { t.Manifest = got.Bytes }
-	case isAttempt && t.LastNumber-n < l.parts.Attempts:
+	case isAttempt && (t.LastNumber-n < l.parts.Attempts || n == l.parts.Attempt):
 		apply = func(got coordinator.Got) { t.addAttempt(newAttempt(n, got)) }
 	case l.parts.Children != nil && l.parts.Children(name):
 		t.Children = make(map[string][]byte)
