@@ -56,8 +56,11 @@ var between = map[string]map[string]string{
 	"succeeds":             {"Peek": `true"ok"`},
 	"fails and is retried": {"Peek": `true"ok"`},
 
-	// Steps are removed before their workflow.
-	"is removed": {"Steps": "2 steps: 1 deleted finished=false attempts=0 last= counts=<nil>"},
+	// Steps are removed before their workflow, and a removal interrupts the transfer of files.
+	"is removed": {
+		"Steps":        "2 steps: 1 deleted finished=false attempts=0 last= counts=<nil>",
+		"ElementFiles": submit.ErrFilesIncomplete.Error(),
+	},
 }
 
 // maxRequests is more than any of the reads sends.

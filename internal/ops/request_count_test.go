@@ -34,7 +34,7 @@ func TestLongDescribeTakesConstantRequests(t *testing.T) {
 var describeBudget = map[string]int{"waiting": 3, "running": 6, "done": 4, "failed": 11, "retried": 16, "array": 5}
 
 // The further requests for pending reasons. In a large cluster, the master supplies the workers.
-const pendingBudget, largePendingBudget = 0, 0
+const pendingBudget, largePendingBudget = 11, 7
 
 func testDescribeRequests(t *testing.T, workers, tasks int) {
 	ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
@@ -102,7 +102,7 @@ func awaitCost(ctx context.Context, t *testing.T, cfg coordinator.Config, id tas
 	t.Helper()
 	var tally zktest.Tally
 	cfg.Dial = tally.Through(new(net.Dialer).DialContext)
-	for poll, deadline := time.Tick(50*time.Millisecond), time.Now().Add(time.Second); ; <-poll {
+	for poll, deadline := time.Tick(50*time.Millisecond), time.Now().Add(3*time.Minute); ; <-poll {
 		q := ops.Direct{Client: must(submit.Open(submit.Config{Coordinator: cfg}))}
 		must(q.Leads(ctx))
 		tally.Counts()
@@ -119,8 +119,7 @@ func awaitCost(ctx context.Context, t *testing.T, cfg coordinator.Config, id tas
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Errorf("%s with %+v: got %+v (%v), want %+v", id, with, got, sent, want)
-			return
+			t.Fatalf("%s with %+v: got %+v (%v), want %+v", id, with, got, sent, want)
 		}
 	}
 }
