@@ -48,7 +48,7 @@ var changes = []change{
 
 const released = "0 waiting finished=false attempts=0 last= counts=<nil>"
 
-// between holds the results that are correct while a change is under way, by change and by read.
+// between holds the results that are correct in the middle of a change, by change and by read.
 var between = map[string]map[string]string{
 	"starts": {"List": released, "All": released, "Monitor": released},
 

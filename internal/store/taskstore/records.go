@@ -75,7 +75,7 @@ func Attempts(ctx context.Context, s *coordinator.Session, ids []AttemptID) ([]A
 type Completion [3]coordinator.Got
 
 // CompletionReads returns the reads that fetch the result of a task with one attempt in a single round trip. The
-// first read is that of the status. The children are listed last, so they include what the other reads have found.
+// status is read first. The children are listed last, so they include what the other reads have found.
 func CompletionReads(id task.ID) []coordinator.Read {
 	return []coordinator.Read{
 		coordinator.ReadData(task.StatusPath(id)),
