@@ -1,6 +1,9 @@
 package worker
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // clusterEnv returns the variables that direct mw commands inside a task to this worker's cluster.
 // Later entries override earlier entries. The variables hold no credentials.
@@ -13,4 +16,16 @@ func (c *Config) clusterEnv() []string {
 		}
 	}
 	return env
+}
+
+// withCurrentServers overrides MW_SERVERS in env if the servers have changed since the worker started.
+func (c *Config) withCurrentServers(env []string) []string {
+	if c.Coordinator.CurrentServers == nil {
+		return env
+	}
+	servers := c.Coordinator.CurrentServers()
+	if len(servers) == 0 || slices.Equal(servers, c.Coordinator.Servers) {
+		return env
+	}
+	return append(slices.Clip(env), "MW_SERVERS="+strings.Join(servers, ",")+strings.TrimSuffix(c.Coordinator.Chroot, "/"))
 }

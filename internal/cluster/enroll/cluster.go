@@ -97,7 +97,8 @@ func (c Cluster) Issue(role task.Role, name string, aliases []string) ([]byte, e
 	return a.Issue(access.Request{Role: role, Name: name, Hosts: aliases, Until: time.Now().Add(c.Lifetime), Managed: true})
 }
 
-func (c Cluster) caHash() (string, error) {
+// CAHash returns the hash that new join tokens contain.
+func (c Cluster) CAHash() (string, error) {
 	a, err := c.OpenAuthority()
 	if err != nil {
 		return "", err

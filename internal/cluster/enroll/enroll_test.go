@@ -169,7 +169,7 @@ func TestPinAcceptsOnlyServers(t *testing.T) {
 		text := must(c.Issue(role, "h1", nil))
 		own, _ := must(access.Parse("file", text)).APICertificate()
 		root := must(x509.ParseCertificate(must(tls.X509KeyPair(text, text)).Certificate[1]))
-		if err := verifyPinned([]*x509.Certificate{own.Leaf, root}, must(c.caHash())); (err == nil) != (role == task.RoleServer) {
+		if err := verifyPinned([]*x509.Certificate{own.Leaf, root}, must(c.CAHash())); (err == nil) != (role == task.RoleServer) {
 			t.Errorf("the certificate of a %s: %v", role, err)
 		}
 	}

@@ -117,7 +117,7 @@ func (r *Registry) Rotate(ctx context.Context, finish bool) error {
 }
 
 func (v snapshot) requireRenewed(ctx context.Context) error {
-	current, err := v.caHash()
+	current, err := v.CAHash()
 	if err != nil {
 		return err
 	}

@@ -39,7 +39,7 @@ func (r *Registry) CreateToken(ctx context.Context, role Role, lifetime time.Dur
 		return Token{}, err
 	}
 	t := Token{Role: role, ID: strings.ToLower(rand.Text()[:8]), Secret: strings.ToLower(rand.Text())}
-	if t.CAHash, err = v.caHash(); err != nil {
+	if t.CAHash, err = v.CAHash(); err != nil {
 		return Token{}, err
 	}
 	for _, m := range v.Members {

@@ -93,7 +93,7 @@ func TestInteropClusterOutlivesItsFirstHost(t *testing.T) {
 	start(w2, "join --wait 1m --server h2 "+worker)
 	w1.Run("cp /etc/mw/access old")
 	w1.Await("! cmp old /etc/mw/access")
-	h2.Run("mw submit --on early=yes true")
+	h2.Run("mw submit --on early=yes 'echo $MW_SERVERS' | grep " + h3.IP)
 	if strings.Contains(early.Output(), "restarting") {
 		t.Error("the worker was restarted")
 	}
@@ -108,6 +108,26 @@ func TestInteropClusterOutlivesItsFirstHost(t *testing.T) {
 	awaitServers(w1, 2)
 	start(h1, "join --server h3 "+server)
 	awaitServers(h1, 3)
+}
+
+func TestInteropRestartWithExpiredCertificates(t *testing.T) {
+	t.Parallel()
+	bed := testbed.New(t, testbed.Config{})
+	h1, w1 := bed.AddHost("h1"), bed.AddHost("w1")
+	first := start(h1, "init --no-worker --cert-lifetime 15s")
+	join := "join " + tokenIn(first.Output(), "worker")
+	worker := start(w1, join)
+	mustFail(t, w1, "mw cluster "+join, 125, "already running")
+	if codes := [2]int{worker.Stop(), first.Stop()}; codes != [2]int{} {
+		t.Errorf("the hosts exited with %v", codes)
+	}
+	for _, h := range []*testbed.Host{h1, w1} {
+		h.Await("(mw zk --connect-timeout 100ms ls / 2>&1 || true) | grep expired")
+	}
+	worker = w1.Start("mw cluster " + join)
+	worker.AwaitOutput("restarting it")
+	start(h1, "run")
+	h1.Run("mw submit true")
 }
 
 func TestInteropRotationAndRecovery(t *testing.T) {
@@ -127,6 +147,7 @@ func TestInteropRotationAndRecovery(t *testing.T) {
 
 	second.Stop()
 	first.Stop()
+	mustFail(t, h2, "mw cluster init --recover", 64, "mw server standalone")
 	h2.Run("mw server standalone --data /var/lib/mw-cluster/server")
 	server := tokenIn(start(h2, "init --recover --no-worker").Output(), "server")
 	rejoined := start(h1, "join --no-worker "+server) // still has its old directory

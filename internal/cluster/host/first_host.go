@@ -35,15 +35,15 @@ func (h *Host) EnsureStore(ctx context.Context, location blobstore.Location) err
 }
 
 // CreateLogin creates the token "admin" and stores it in [LoginFile]. It replaces a token of that name,
-// whose secret an interrupted call has lost.
-func (h *Host) CreateLogin(ctx context.Context) error {
+// whose secret an interrupted call has lost. The owner may be empty.
+func (h *Host) CreateLogin(ctx context.Context, owner string) error {
 	cfg, err := h.Coordinator()
 	if err != nil {
 		return err
 	}
 	sessions := coordinator.NewClient(cfg)
 	defer sessions.Close()
-	tokens, admin := auth.Store{Sessions: sessions}, auth.Token{Name: "admin", Role: auth.Admin}
+	tokens, admin := auth.Store{Sessions: sessions}, auth.Token{Name: "admin", Owner: owner, Role: auth.Admin}
 	if err := tokens.RevokeToken(ctx, admin.Name); err != nil && !errors.Is(err, auth.ErrNoToken) {
 		return err
 	}

@@ -52,8 +52,9 @@ type Host struct {
 	Name    string      `json:"name"`
 	Role    enroll.Role `json:"role"`
 	Secret  string      `json:"secret"`
-	TokenCA string      `json:"token_ca,omitempty"` // the CA hash in the join token; empty on the first host
+	TokenCA string      `json:"token_ca,omitempty"` // the CA hash in the join tokens when the host joined
 
+	First       bool `json:"first,omitempty"`       // "mw cluster init" has started on this host
 	Initialized bool `json:"initialized,omitempty"` // "mw cluster init" has completed on this host
 
 	Aliases     []string `json:"aliases,omitempty"` // further names for the API's certificate

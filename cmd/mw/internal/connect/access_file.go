@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/mwqueue/mw/access"
@@ -69,7 +70,7 @@ func configureDial(c *cli.Context, cfg *coordinator.Config, path string, file *a
 	current := file.Follow()
 	cfg.Role, cfg.Identities, cfg.Auth = file.Role, file.Identities, current.User
 	if file.Managed && cmdline.Global(c, "servers") == "" {
-		cfg.CurrentServers = func() []string { return strings.Split(current.File().Servers, ",") }
+		cfg.CurrentServers = followServers(current)
 	}
 	if file.Identity == access.X509 {
 		if err := file.CheckTime(time.Now()); err != nil {
@@ -80,6 +81,24 @@ func configureDial(c *cli.Context, cfg *coordinator.Config, path string, file *a
 		cfg.Dial = current.Fresh(cfg.Dial)
 	}
 	return nil
+}
+
+// followServers returns a function that lists the servers in an access file. It reloads the file at most
+// once per second, because a worker calls it for every command.
+func followServers(current *access.Current) func() []string {
+	type listing struct {
+		servers []string
+		read    time.Time
+	}
+	var last atomic.Pointer[listing]
+	return func() []string {
+		l := last.Load()
+		if l == nil || time.Since(l.read) >= time.Second {
+			l = &listing{strings.Split(current.File().Servers, ","), time.Now()}
+			last.Store(l)
+		}
+		return l.servers
+	}
 }
 
 // UsesTLS reports whether the command connects over TLS.

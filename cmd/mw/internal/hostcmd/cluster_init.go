@@ -15,6 +15,8 @@ import (
 	"github.com/mwqueue/mw/internal/cluster/enroll"
 	"github.com/mwqueue/mw/internal/cluster/host"
 	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/zkserver/ensemble"
 	"github.com/urfave/cli/v2"
 )
 
@@ -66,7 +68,7 @@ func initCluster(c *cli.Context, parseWorker WorkerParser) error {
 	if err != nil {
 		return err
 	}
-	if m.Joined() && m.TokenCA != "" && !c.Bool("recover") {
+	if m.Joined() && !m.First && !c.Bool("recover") {
 		return cmdline.Usagef(c, `this host has joined a cluster; start it with "mw cluster join", or delete %s`, m.Dir)
 	}
 	if err := m.reserve(c); err != nil {
@@ -81,7 +83,7 @@ func initCluster(c *cli.Context, parseWorker WorkerParser) error {
 		return err
 	}
 	if g.Revision == "" {
-		m.TokenCA, m.Initialized = "", false
+		m.First, m.Initialized = true, false
 	}
 	if err := m.Save(); err != nil {
 		return err
@@ -102,12 +104,11 @@ func (m *machine) firstGrant(c *cli.Context) (g enroll.Grant, err error) {
 	if c.Bool("recover") && (!m.Has("server") || m.lock == nil) {
 		return g, cmdline.Usagef(c, "--recover needs a stopped host with a server's data in %s", m.Path("server"))
 	}
-	if m.Joined() {
-		if g, err = m.Grant(); c.Bool("recover") {
-			self, _ := g.Member(m.Name)
-			g.Members, g.Revision = []enroll.Member{self}, ""
-		}
-		return g, err
+	switch {
+	case m.Joined() && c.Bool("recover"):
+		return m.soleServerGrant(c)
+	case m.Joined():
+		return m.Grant()
 	}
 	address := c.String("address")
 	if address == "" {
@@ -118,7 +119,24 @@ func (m *machine) firstGrant(c *cli.Context) (g enroll.Grant, err error) {
 	if err := await(c, func() error { return host.CheckPorts(c.Context, address) }); err != nil {
 		return g, err
 	}
-	g.Cluster, err = enroll.NewCluster(m.Name, address, c.Duration("cert-lifetime"))
+	if g.Cluster, err = enroll.NewCluster(m.Name, address, c.Duration("cert-lifetime")); err == nil {
+		m.TokenCA, err = g.CAHash()
+	}
+	return g, err
+}
+
+// soleServerGrant returns the host's grant without the other servers.
+func (m *machine) soleServerGrant(c *cli.Context) (enroll.Grant, error) {
+	g, err := m.Grant()
+	if err != nil {
+		return g, err
+	}
+	isMember, err := ensemble.IsMember(m.Path("server"))
+	if isMember && len(g.Members) > 1 {
+		return g, cmdline.Usagef(c, `this server still belongs to its ensemble; omit --recover, or first run "mw server standalone --data %s"`, m.Path("server"))
+	}
+	self, _ := g.Member(m.Name)
+	g.Members, g.Revision = []enroll.Member{self}, ""
 	return g, err
 }
 
@@ -145,7 +163,11 @@ func (m *machine) finishInit(ctx context.Context, c *cli.Context, store blobstor
 	if err := m.EnsureStore(ctx, store); err != nil {
 		return cmdline.WithHint(err, "correct --store or the S3 credentials, and repeat the command")
 	}
-	if err := m.CreateLogin(ctx); err != nil {
+	owner := os.Getenv("SUDO_USER") // has an account that --run-as-owner accepts
+	if task.CheckOwner(owner) != nil {
+		owner = ""
+	}
+	if err := m.CreateLogin(ctx, owner); err != nil {
 		return err
 	}
 	if err := link(m.Path(host.LoginFile), access.ConfigDir(), "login.json"); err != nil {

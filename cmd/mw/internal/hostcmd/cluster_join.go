@@ -162,7 +162,7 @@ func (m *machine) enroll(c *cli.Context, token enroll.Token) error {
 			return err
 		}
 	}
-	m.TokenCA = token.CAHash
+	m.TokenCA, m.First = token.CAHash, false
 	if err := m.Save(); err != nil { // The stored secret identifies a repeated request.
 		return err
 	}

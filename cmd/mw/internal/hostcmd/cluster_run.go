@@ -91,7 +91,7 @@ func (m *machine) runInForeground(c *cli.Context, finish func(context.Context) e
 	}()
 
 	// The agent outlives the processes, because a draining worker still needs valid certificates.
-	agentCtx, stopAgent := context.WithCancel(context.Background())
+	agentCtx, stopAgent := context.WithCancel(context.WithoutCancel(ctx))
 	group.Go(func() error { return m.RunAgent(agentCtx, m.log) })
 	group.Go(func() error {
 		defer stopAgent()

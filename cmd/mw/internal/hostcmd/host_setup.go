@@ -120,7 +120,10 @@ func (m *machine) release() {
 // configure validates and applies the flags of [hostFlags], without saving them.
 func (m *machine) configure(c *cli.Context, role enroll.Role, workerFlags []string, parse WorkerParser) error {
 	hostname, _ := os.Hostname() // An empty name is rejected below.
-	name, address := cmp.Or(c.String("name"), m.Name, hostname), c.String("address")
+	if m.Joined() {
+		hostname = m.Name
+	}
+	name, address := cmp.Or(c.String("name"), hostname), c.String("address")
 	for _, text := range append([]string{name, cmp.Or(address, name)}, c.StringSlice("host")...) {
 		if access.CheckName(text) != nil || net.ParseIP(text).IsUnspecified() {
 			return cmdline.Usagef(c, "%q is not a host name or IP address; --name, --address and --host take no port", text)
