@@ -2,6 +2,7 @@ package enroll
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -45,6 +46,18 @@ func EnsembleIDs(ctx context.Context, s *coordinator.Session) (ids []int, err er
 func (r *Registry) reconfigure(ctx context.Context, joining *Member, leaving []int) error {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
+	pause := coordinator.Backoff{First: 50 * time.Millisecond, Most: time.Second}
+	for {
+		err := r.tryReconfigure(ctx, joining, leaving)
+		code := client.CodeOf(err)
+		isTransient := code == wire.ReconfigInProgress || code == wire.ConnectionLoss || errors.Is(err, client.ErrConnectionLost)
+		if !isTransient || pause.Wait(ctx) != nil {
+			return err
+		}
+	}
+}
+
+func (r *Registry) tryReconfigure(ctx context.Context, joining *Member, leaving []int) error {
 	s, err := r.sessions.Session(ctx)
 	if err != nil {
 		return err
