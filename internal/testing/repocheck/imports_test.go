@@ -22,7 +22,7 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"worker/...", "worker/... internal/store/finish internal/launch/container internal/launch/step internal/store/endpoints " + sharedByRoles, "roles import neither each other nor the server"},
 	{"worker/guard", "boottime worker/account", "the task supervisor needs only the clock and Unix accounts"},
 	{"coordinator/...", "coordinator/... task httpguard zkserver/wire", "the coordinator shares only the wire format with the server"},
-	{"internal/ops/...", "internal/ops/... internal/data/inputs internal/security/audit internal/policy/placement submit/... jobscript taskfile values " + sharedByRoles, "operations are built on the client"},
+	{"internal/ops/...", "internal/ops/... internal/data/inputs internal/security/audit internal/security/auth internal/policy/placement submit/... jobscript taskfile values " + sharedByRoles, "operations are built on the client"},
 
 	{"internal/autoscale", "internal/policy/placement coordinator task metrics", "the autoscaler needs only a session and the placement rules"},
 	{"internal/store/taskstore", "internal/policy/placement internal/policy/workflow coordinator task/...", "all roles share the task store"},
