@@ -246,6 +246,12 @@ var scenarioSteps = []scenarioStep{
 		}
 		return c.SetOwnerLimits(ctx, "alice", owners.Limits{})
 	}},
+	{"the owners' usage is saved", func(ctx context.Context, _ *scenario, c *submit.Client) error {
+		if _, err := c.SetQueue(ctx, "fair", func(q *task.Queue) { q.HalfLife = task.Duration(time.Hour) }); err != nil {
+			return err
+		}
+		return submitAndExpect(ctx, c, task.Spec{Key: "fair", Handler: "succeed", Queue: "fair"}, task.StatusDone)
+	}},
 	{"a queue is full", func(ctx context.Context, _ *scenario, c *submit.Client) error {
 		spec := task.Spec{Key: "fills", Handler: "wait", Queue: "small", Held: true}
 		if _, err := c.SetQueue(ctx, spec.Queue, func(q *task.Queue) { q.MaxWaiting = 1 }); err != nil {

@@ -14,7 +14,6 @@ import (
 	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/httpguard"
 	"github.com/mwqueue/mw/internal/data/blob"
-	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/record/hookhealth"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/master/board"
@@ -199,7 +198,7 @@ func (c *candidate) findPlace(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	u := board.Unit{Task: task.Seq(n)}
-	c.serveFromBoard(w, r, func(b *board.Board) any { return placement.Report{Place: b.Place(u), Causes: b.Causes(u)} })
+	c.serveFromBoard(w, r, func(b *board.Board) any { return b.Report(u) })
 }
 
 // findHolders serves GET /holders?task=ID and responds with [board.Board.Holders]. The parameter is repeatable.

@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/record/owners"
 	"github.com/mwqueue/mw/internal/store/outbox"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/master/history"
@@ -55,6 +56,7 @@ type leader struct {
 	backlog    *backlogPublisher
 	health     healthPublisher
 	keyJournal *keyJournal
+	usages     chan []owners.Usage // from offerUsages to saveUsages; capacity 1
 }
 
 // A writeResult is the result of a multi or of a history operation.
@@ -80,6 +82,7 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 		arrays:  make(map[board.Unit]arrayWatch),
 
 		departures: make(departures),
+		usages:     make(chan []owners.Usage, 1),
 		keyJournal: newKeyJournal(c.s, term, log),
 		health:     healthPublisher{c.s, term, log, make(chan map[string][]byte, 1)},
 	}
@@ -96,6 +99,7 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 	c.wg.Go(func() { watchCounter(term.Context(), c.s, &c.m.counters, log) })
 	c.wg.Go(newCronRunner(c.s, term, log).run)
 	c.wg.Go(l.health.run)
+	c.wg.Go(l.saveUsages)
 	c.wg.Go(func() { outbox.Send(c.s, term, log) })
 	c.wg.Go(l.keyJournal.run)
 	c.wg.Go(func() { expireLeases(c.s, term, log) })
@@ -155,6 +159,8 @@ func (l *leader) runRound(writing context.Context) {
 	l.startJobs(writing, l.b.Jobs())
 	l.watchManualTasks(writing)
 	l.watchArrays(writing)
+	l.preempt(writing, l.b.Preemptions())
+	l.offerUsages()
 	if record, ok := l.b.DueBacklog(); ok {
 		l.backlog.offer(record)
 	}
@@ -393,6 +399,10 @@ func (l *leader) takeOver() error {
 	if err != nil {
 		return err
 	}
+	usages, err := l.readUsages(ctx)
+	if err != nil {
+		return err
+	}
 	keyStarts, err := l.keyJournal.read(ctx)
 	if err != nil {
 		return err
@@ -407,6 +417,7 @@ func (l *leader) takeOver() error {
 	l.b.TakeNews()
 	l.b.Lead(service, l.term.Record().Knew)
 	starts(l.b)
+	usages(l.b)
 	l.b.KeyStartsRead(keyStarts)
 	quarantines(l.b)
 	return nil

@@ -42,6 +42,7 @@ func (c *Client) Owners(ctx context.Context) (all []owners.State, counted bool, 
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		state := byName[name]
 		state.MaxRunning, state.MaxWaiting = limits[name].Effective(limits[owners.Default])
+		state.Quota = limits[name].EffectiveQuota(limits[owners.Default])
 		all = append(all, state)
 	}
 	return all, counted, nil
@@ -91,13 +92,17 @@ func (c *Client) SetOwnerLimits(ctx context.Context, name string, l owners.Limit
 // writeOwnerLimits makes one attempt for SetOwnerLimits. It is idempotent.
 func (c *Client) writeOwnerLimits(ctx context.Context, s *coordinator.Session, name string, l owners.Limits) error {
 	path := owners.Path + "/" + name
-	if l == (owners.Limits{}) {
+	if l.IsZero() {
 		if err := s.Delete(ctx, path, coordinator.AnyVersion); !errors.Is(err, coordinator.ErrNoNode) {
 			return err
 		}
 		return nil
 	}
-	if _, err := c.checkMasterSupports(ctx, s, []string{owners.Capability}); err != nil {
+	capabilities := []string{owners.Capability}
+	if len(l.Quota) > 0 {
+		capabilities = append(capabilities, owners.PolicyCapability)
+	}
+	if _, err := c.checkMasterSupports(ctx, s, capabilities); err != nil {
 		return err
 	}
 	old, stat, err := s.Get(ctx, path)

@@ -42,6 +42,9 @@ type Outlook struct {
 	Reserved    string
 	ReservedFor task.ID
 
+	// Start is the start time that the master predicts from the time limits. It is zero if unknown.
+	Start time.Time
+
 	place      placement.Report  // the master's response, or zero
 	declined   map[string]string // the workers that have declined the task, with their reasons
 	incomplete task.ID           // the task or its workflow, if a client has not submitted all steps yet
@@ -137,7 +140,7 @@ func (m *masterClient) readPosition(ctx context.Context, s *coordinator.Session,
 	var place placement.Report
 	if err := m.query(ctx, s, fmt.Sprintf("/place?task=%d", n), &place); err == nil {
 		o.Before, o.Next, o.Reserved, o.ReservedFor = place.Before, place.Next, place.Reserved, place.ReservedFor
-		o.place = place
+		o.place, o.Start = place, place.Start
 	}
 }
 

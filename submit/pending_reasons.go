@@ -190,7 +190,7 @@ func (o *Outlook) drainedCandidates() []Worker {
 func (o *Outlook) canRun(w Worker) bool {
 	spec := o.Task.Spec
 	r := placement.Requirements{
-		Queue: spec.QueueName(), Owner: spec.Owner, Demand: o.demand(), Capabilities: spec.Requires, IsArray: spec.Array != nil,
+		Queue: spec.QueueName(), Owner: spec.Owner, Demand: o.demand(), Capabilities: o.capabilities(), IsArray: spec.Array != nil,
 		HoldsLimit: slices.ContainsFunc(o.Limits, func(l task.LimitState) bool { return l.Starts == 0 }),
 	}
 	return r.MetBy(&w.Registration)
@@ -199,6 +199,7 @@ func (o *Outlook) canRun(w Worker) bool {
 // unsupported returns the capabilities that the task needs and the worker lacks.
 func (o *Outlook) unsupported(w Worker) []string {
 	spec := o.Task.Spec
+	spec.Requires = o.capabilities()
 	if spec.Array != nil { // a hand-written spec may omit the array capability from Requires
 		spec.Requires = append(slices.Clip(spec.Requires), task.WordArray)
 	}

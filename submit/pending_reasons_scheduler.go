@@ -13,6 +13,8 @@ var causeSummaries = map[placement.Cause]Reason{
 	placement.Unsupported:  {Obstacle: NoMaster, Text: "the active master does not support a feature of the task: upgrade the master"},
 	placement.QueueLimit:   {Obstacle: QueueFull, Text: "waits for the concurrency limit of its queue"},
 	placement.OwnerLimit:   {Obstacle: OwnerLimited, Text: "waits for its owner's limit on running tasks"},
+	placement.OwnerQuota:   {Obstacle: OwnerLimited, Text: "waits for its owner's quota"},
+	placement.QueueTimeout: {Obstacle: QueueFull, Text: "the task's timeout exceeds the maximum of its queue"},
 	placement.ClusterLimit: {Obstacle: Limited, Text: "waits for its turn at a cluster-wide limit"},
 	placement.NoWorker:     {Obstacle: SickWorker, Text: "the suitable workers are not ready: they have just joined, or have recently rejected tasks"},
 	placement.NoCapacity:   {Obstacle: NoRoom, Text: "waits for free capacity on a suitable worker"},
@@ -41,8 +43,10 @@ func (o *Outlook) placementReasons(now time.Time) []Reason {
 		o.ifReported(nil, placement.Parked, placement.Unsupported),
 		unfit,
 		o.queuePausedReasons(),
+		o.ifReported(o.maxTimeoutReasons(), placement.QueueTimeout),
 		o.ifReported(o.queueFullReasons(), placement.QueueLimit),
 		o.ifReported(o.ownerLimitReasons(), placement.OwnerLimit),
+		o.ifReported(o.quotaReasons(), placement.OwnerQuota),
 		limits,
 		full, // lack of capacity comes last, because the other reasons remain even when capacity frees up
 	)

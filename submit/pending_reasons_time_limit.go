@@ -1,16 +1,18 @@
 package submit
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/placement"
+	"github.com/mwqueue/mw/internal/record/owners"
 )
 
 // lacksTime reports whether the worker reaches its time limit before the task would time out.
 func (o *Outlook) lacksTime(w Worker, now time.Time) bool {
-	return !placement.HasTime(&w.Registration, placement.RoundTimeout(o.Task.Spec.Timeout), now)
+	return !placement.HasTime(&w.Registration, o.timeLimit(), now)
 }
 
 // dropExpiringWorkers removes the workers that lack the time for the task. If none remains, it returns
@@ -24,6 +26,31 @@ func (o *Outlook) dropExpiringWorkers(workers []Worker, now time.Time) ([]Worker
 		return workers, nil
 	}
 	text := fmt.Sprintf("no worker has enough time left: the task's timeout requires %s, and the longest remaining time is %s",
-		placement.RoundTimeout(o.Task.Spec.Timeout), longest.Truncate(time.Second))
+		o.timeLimit(), longest.Truncate(time.Second))
 	return nil, []Reason{{Obstacle: NotMet, Text: text}}
+}
+
+// timeLimit returns the task's rounded time limit, which may come from its queue.
+func (o *Outlook) timeLimit() time.Duration {
+	return placement.RoundTimeout(cmp.Or(o.Task.Spec.Timeout, placement.ImposedTimeout(&o.Queue, 0)))
+}
+
+// capabilities returns the capabilities that a worker needs for the task and for its queue's time limit.
+func (o *Outlook) capabilities() []string {
+	spec := &o.Task.Spec
+	if placement.ImposedTimeout(&o.Queue, spec.Timeout) == 0 {
+		return spec.Requires
+	}
+	return append(slices.Clip(spec.Requires), owners.PolicyCapability)
+}
+
+// maxTimeoutReasons returns the pending reason if the task's timeout is too long for its queue.
+func (o *Outlook) maxTimeoutReasons() []Reason {
+	spec := &o.Task.Spec
+	if !placement.ExceedsMaxTimeout(&o.Queue, spec.Timeout) {
+		return nil
+	}
+	text := fmt.Sprintf("the task's timeout is %s, but queue %s allows at most %s: shorten it with \"mw edit --timeout\"",
+		time.Duration(spec.Timeout), spec.QueueName(), time.Duration(o.Queue.MaxTimeout))
+	return []Reason{{Obstacle: QueueFull, Text: text}}
 }

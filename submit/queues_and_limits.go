@@ -10,6 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/backlog"
+	"github.com/mwqueue/mw/internal/record/owners"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -76,6 +77,9 @@ func (c *Client) SetQueue(ctx context.Context, name string, change func(*task.Qu
 	var probe task.Queue
 	if change(&probe); probe.MaxWaiting+probe.MaxWaitingBytes > 0 {
 		capabilities = append(slices.Clip(capabilities), backlog.Capability)
+	}
+	if probe.DefaultTimeout > 0 || probe.MaxTimeout > 0 || probe.HalfLife > 0 || probe.Preemptible {
+		capabilities = append(slices.Clip(capabilities), owners.PolicyCapability)
 	}
 	noting := func(q *task.Queue) {
 		old := *q

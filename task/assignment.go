@@ -41,6 +41,9 @@ type Assignment struct {
 	// Nodes lists the other worker instances of a multi-node task, separated by spaces.
 	Nodes string `json:"nodes,omitempty"`
 
+	// Timeout is the time limit that the task's queue imposes. It applies unless the spec has a shorter timeout.
+	Timeout Duration `json:"timeout,omitzero"`
+
 	// Spec is a copy of the task's spec, which saves the worker a read. It may be empty; see
 	// [InlineSpec].
 	Spec Inline `json:"spec,omitempty"`
@@ -123,6 +126,9 @@ func (a Assignment) Encode() []byte {
 	o.flag("probe", a.Probe)
 	o.number("declined", int64(a.Declined))
 	o.text("nodes", a.Nodes)
+	if a.Timeout != 0 {
+		o.raw("timeout", encodeJSON(a.Timeout))
+	}
 	switch {
 	case a.Spec == "":
 	case scanFields([]byte(a.Spec), nil): // a compact JSON object can be embedded unchanged

@@ -25,7 +25,7 @@ func Words() []string {
 // otherCapabilities lists the capabilities that no field of a spec implies.
 var otherCapabilities = [...]string{
 	WordDrain, WordSchedule, WordAfterRetries, ControlEdit, bulk.Capability, backlog.Capability,
-	payloadlist.Capability, cronsyntax.Capability, owners.Capability, lease.Capability,
+	payloadlist.Capability, cronsyntax.Capability, owners.Capability, owners.PolicyCapability, lease.Capability,
 }
 
 const (

@@ -110,6 +110,7 @@ var accessTable = []struct {
 	{keylimit.StartsPath + "/*", Access{Read: RoleViewer}},
 	{owners.Path, Access{Read: RoleViewer, Create: RoleClient, Delete: RoleClient}},
 	{owners.Path + "/*", Access{Read: RoleViewer, Write: RoleClient}},
+	{owners.UsagePath, Access{Read: RoleViewer, Write: RoleMaster}},
 	{SchedulesPath, Access{Read: RoleViewer, Write: RoleClient, Create: RoleClient, Delete: RoleClient}},
 	{SchedulePath("*"), Access{Read: RoleViewer, Write: RoleClient}},
 

@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/record/gang"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
@@ -159,6 +160,7 @@ func (r reader) onAssignment(g *pendingRead, got coordinator.Got) error {
 	g.attempt, g.created = a, got.Stat.Ctime
 	if a.assigned.Spec != "" {
 		a.spec, a.fault = parseSpec([]byte(a.assigned.Spec), isUnit, nil)
+		a.spec.Timeout = placement.TimeoutOf(&a.assigned, a.spec.Timeout)
 		if a.spec.Expire <= 0 {
 			return r.resolveNumber(g)
 		}
@@ -185,6 +187,7 @@ func (r reader) onTask(g *pendingRead, got coordinator.Got) error {
 	a := g.attempt
 	if a.assigned.Spec == "" {
 		a.spec, a.fault = parseSpec(got.Bytes, a.unit != nil, got.Err)
+		a.spec.Timeout = placement.TimeoutOf(&a.assigned, a.spec.Timeout)
 	}
 	// Convert the expiry from the server's clock to the local clock: compute how much time the task had
 	// left when its assignment was created, and add that to the local time.

@@ -162,6 +162,8 @@ func (w *Worker) runHandler(ctx context.Context, a *attempt, deadline time.Time)
 		credential.Cluster = strings.Join(w.cfg.Coordinator.Servers, ",") + w.cfg.Coordinator.Chroot
 		ctx = parent.WithCredential(ctx, credential)
 	}
+	ctx, remove := w.commands.addHandler(ctx, a)
+	defer remove()
 	out, failure := callHandler(context.WithValue(parent.With(ctx, a.parent), progressKey{}, a.progress), h, t)
 
 	var stack []byte

@@ -325,7 +325,7 @@ func commandRecord(e guard.End, cause error, charged bool) task.Attempt {
 	case e.Revoked:
 		r.Outcome = task.OutcomeInterrupted
 	case cause != nil:
-		if r.Outcome = outcomeOf(cause); cause == errRequeued || slices.Contains(shutdownCauses, cause) {
+		if r.Outcome = outcomeOf(cause); cause == errRequeued || cause == errPreempted || slices.Contains(shutdownCauses, cause) {
 			r.Warning = cause.Error()
 		}
 	case r.Exit == 0:

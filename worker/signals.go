@@ -26,6 +26,9 @@ import (
 // the task runs again without using a retry.
 var errRequeued = errors.New("requeued on request")
 
+// errPreempted replaces errRequeued if the master needs the room for another task.
+var errPreempted = errors.New("preempted by a task of another queue")
+
 // A commandTable holds the running commands, so that requests can reach them. The zero value is ready
 // to use, and is safe for concurrent use.
 type commandTable struct {
@@ -35,7 +38,7 @@ type commandTable struct {
 
 type runningCommand struct {
 	*attempt
-	cmd      *guard.Command
+	cmd      *guard.Command // nil for a Go handler
 	stop     context.CancelCauseFunc
 	requeued bool // guarded by commandTable.mu
 
@@ -48,12 +51,7 @@ func (t *commandTable) wait(ctx context.Context, a *attempt, cmd *guard.Command,
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	c := &runningCommand{attempt: a, cmd: cmd, stop: stop}
-	t.mu.Lock()
-	if t.running == nil {
-		t.running = make(map[*runningCommand]struct{})
-	}
-	t.running[c] = struct{}{}
-	t.mu.Unlock()
+	t.add(c)
 	if s := a.spec.Signal; s != nil && !deadline.IsZero() {
 		timer := time.AfterFunc(signalDelay(time.Until(deadline), time.Duration(s.Before)), func() {
 			_, _ = c.signal(s.Name, s.To) // If no process receives the signal, the time limit still applies.
@@ -71,6 +69,28 @@ func (t *commandTable) wait(ctx context.Context, a *attempt, cmd *guard.Command,
 		cause = errRequeued
 	}
 	return commandEnd{End: end, cause: cause, askedToExit: c.askedToExit.Load()}
+}
+
+func (t *commandTable) add(c *runningCommand) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.running == nil {
+		t.running = make(map[*runningCommand]struct{})
+	}
+	t.running[c] = struct{}{}
+}
+
+// addHandler returns a context for a Go handler that a preemption cancels. Other requests do not reach handlers.
+func (t *commandTable) addHandler(ctx context.Context, a *attempt) (_ context.Context, remove func()) {
+	ctx, stop := context.WithCancelCause(ctx)
+	c := &runningCommand{attempt: a, stop: stop}
+	t.add(c)
+	return ctx, func() {
+		stop(nil)
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		delete(t.running, c)
+	}
 }
 
 // signalDelay returns the time between a command's start and the signal that precedes its time limit.
@@ -92,10 +112,14 @@ func (t *commandTable) apply(instance string, r signals.Request) (answer signals
 	for c := range t.running {
 		switch {
 		case c.instance != instance || string(c.task) != r.Task || !r.Covers(c.element):
+		case c.cmd == nil && !r.IsPreemption():
 		case !r.Requeue:
 			toSignal = append(toSignal, c)
 		case c.spec.AtMostOnce:
 			answer.Error = "the task runs at most once, so it cannot be requeued"
+		case r.IsPreemption(): // A command that has just finished or timed out does not run again.
+			c.stop(errPreempted)
+			answer.Commands++
 		default:
 			c.requeued = true
 			c.stop(errRequeued)

@@ -23,6 +23,8 @@ type Pending struct {
 	Reasons []Reason  `json:"reasons,omitempty"` // Most important first.
 	Before  *int      `json:"before,omitempty"`  // The number of the same owner's tasks ahead in the queue, if known.
 	Ahead   []task.ID `json:"ahead,omitempty"`   // The first few of the tasks ahead.
+
+	ExpectedStart time.Time `json:"expected_start,omitzero"` // The start that the time limits of other tasks predict, if known.
 }
 
 // An Explanation describes why a task is not starting, whatever its state. It has at least one reason.
@@ -84,7 +86,7 @@ func newPending(o submit.Outlook, now time.Time) (p Pending) {
 	if isMisnamed(o.Task) {
 		return Pending{Reasons: []Reason{{Text: "masters ignore this task: its znode was created manually with an invalid name", Remedy: "create -s /tasks/task-"}}}
 	}
-	p.Reasons = views(o.Reasons(now), NewReason)
+	p.Reasons, p.ExpectedStart = views(o.Reasons(now), NewReason), o.Start
 	if o.Before >= 0 {
 		p.Before, p.Ahead = new(o.Before), o.Next
 	}

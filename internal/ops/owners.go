@@ -1,8 +1,11 @@
 package ops
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 
+	"github.com/mwqueue/mw/internal/record/keylimit"
 	"github.com/mwqueue/mw/internal/record/owners"
 	"github.com/mwqueue/mw/task"
 )
@@ -16,9 +19,25 @@ func (d Direct) SetOwnerLimits(ctx context.Context, name string, l owners.Limits
 	if running, waiting := l.Effective(owners.Limits{}); running < 0 || waiting < 0 {
 		return InvalidError("an owner's limit must not be negative")
 	}
+	if err := CheckQuota(l.Quota); err != nil {
+		return err
+	}
 	err := d.Client.SetOwnerLimits(ctx, name, l)
-	if l == (owners.Limits{}) {
+	if l.IsZero() {
 		return d.audit(ctx, err, "owner reset", name, "")
 	}
 	return d.audit(ctx, err, "owner set", name, settingsText(l))
+}
+
+// CheckQuota returns an [InvalidError] if a quota has an invalid resource or amount.
+func CheckQuota(quota map[string]int64) error {
+	for name, n := range quota {
+		if keylimit.IsKeyed(name) || name == task.MilliGPUs {
+			return InvalidError(fmt.Sprintf("quota: %.40q cannot have a quota: use cpus, mem, gpus or a resource without a key", name))
+		}
+		if err := task.CheckAmount(name, cmp.Or(n, 1)); err != nil {
+			return InvalidError("quota: " + err.Error())
+		}
+	}
+	return nil
 }

@@ -133,6 +133,11 @@ type QueueUpdate struct {
 
 	MaxWaiting      *int64 `json:"max_waiting,omitempty"`       // The limit on waiting tasks, or 0 for none.
 	MaxWaitingBytes *int64 `json:"max_waiting_bytes,omitempty"` // The limit on their total size, or 0 for none.
+
+	DefaultTimeout *task.Duration `json:"default_timeout,omitempty"` // The time limit of tasks without a timeout, or 0 for the maximum.
+	MaxTimeout     *task.Duration `json:"max_timeout,omitempty"`     // The longest timeout with which a task starts, or 0 for no limit.
+	HalfLife       *task.Duration `json:"half_life,omitempty"`       // The half-life of the owners' past usage, or 0 for the default.
+	Preemptible    *bool          `json:"preemptible,omitempty"`     // Whether running commands are requeued for the tasks of other queues.
 }
 
 // Validate returns an [InvalidError] if a setting is out of range.
@@ -146,6 +151,14 @@ func (u QueueUpdate) Validate() error {
 		return InvalidError(fmt.Sprintf("max-waiting is %d, must not be negative", *u.MaxWaiting))
 	case u.MaxWaitingBytes != nil && *u.MaxWaitingBytes < 0:
 		return InvalidError(fmt.Sprintf("max-waiting-bytes is %d, must not be negative", *u.MaxWaitingBytes))
+	case u.DefaultTimeout != nil && *u.DefaultTimeout < 0:
+		return InvalidError("default-timeout must not be negative")
+	case u.MaxTimeout != nil && *u.MaxTimeout < 0:
+		return InvalidError("max-timeout must not be negative")
+	case u.HalfLife != nil && *u.HalfLife < 0:
+		return InvalidError("half-life must not be negative")
+	case u.DefaultTimeout != nil && u.MaxTimeout != nil && *u.MaxTimeout > 0 && *u.DefaultTimeout > *u.MaxTimeout:
+		return InvalidError("default-timeout must not be longer than the maximum timeout")
 	}
 	return nil
 }
@@ -161,6 +174,10 @@ func (d Direct) UpdateQueue(ctx context.Context, name string, u QueueUpdate) (Qu
 		setIf(&q.Paused, u.Paused)
 		setIf(&q.MaxWaiting, u.MaxWaiting)
 		setIf(&q.MaxWaitingBytes, u.MaxWaitingBytes)
+		setIf(&q.DefaultTimeout, u.DefaultTimeout)
+		setIf(&q.MaxTimeout, u.MaxTimeout)
+		setIf(&q.HalfLife, u.HalfLife)
+		setIf(&q.Preemptible, u.Preemptible)
 		if q.Weight == 1 {
 			q.Weight = 0 // The default weight is stored as 0.
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/syntax/hostlist"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
@@ -33,6 +34,9 @@ type Job struct {
 
 	// Blockers lists the unfinished dependencies of a pending job.
 	Blockers []task.ID
+
+	Partition     task.Queue // the current settings of the job's queue, if they were read
+	ExpectedStart time.Time  // of a pending job; zero if unknown
 
 	grouped bool // the row stands for elements that have not started
 }
@@ -157,7 +161,9 @@ func (j Job) nodeList() string { return hostlist.Compress(append([]string{j.Node
 
 func (j Job) cpus() int { return j.Task.Spec.Demand().Slots() * j.nodes() }
 
-func (j Job) limit() time.Duration { return time.Duration(j.Task.Spec.Timeout) }
+func (j Job) limit() time.Duration {
+	return time.Duration(cmp.Or(j.Task.Spec.Timeout, placement.ImposedTimeout(&j.Partition, 0)))
+}
 
 func (j Job) elapsed(now time.Time) time.Duration {
 	if j.Start.IsZero() {
@@ -216,6 +222,8 @@ func (j Job) reason(now time.Time) string {
 		return cmp.Or(map[State]string{Failed: "NonZeroExitCode", Timeout: "TimeLimit", OutOfMemory: "OutOfMemory", NodeFail: "NodeDown", Deadline: "DeadLine"}[j.State], "None")
 	case t.State == submit.StateHeld:
 		return "JobHeldUser"
+	case placement.ExceedsMaxTimeout(&j.Partition, t.Spec.Timeout):
+		return "PartitionTimeLimit"
 	case len(j.Blockers) > 0:
 		return "Dependency"
 	case t.Next.After(now):

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/syntax/constraint"
 	"github.com/mwqueue/mw/task"
 )
@@ -22,7 +23,8 @@ func (s *Submission) ChoosePartition(c Cluster) {
 		for _, name := range s.Partitions() {
 			g, count := c.group(name), 0
 			for _, n := range g.nodes {
-				if n.suits(s.Spec) && (!mustBeFree || !g.paused && n.hasRoom(s.Spec)) {
+				if n.suits(s.Spec) && !placement.ExceedsMaxTimeout(&g.settings, s.Spec.Timeout) &&
+					(!mustBeFree || !g.settings.Paused && n.hasRoom(s.Spec)) {
 					count++
 				}
 			}

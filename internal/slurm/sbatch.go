@@ -58,9 +58,6 @@ func NewSubmission(in jobscript.Invocation, script jobscript.Script, caller jobs
 			return s, err
 		}
 	}
-	if s.Spec.Timeout == 0 {
-		s.Spec.Signal = nil
-	}
 	s.Spec.Singleton = s.Job.Singleton
 	s.Spec.Env = s.Job.Variables(s.Spec, s.elementCount(), caller)
 	s.Spec.Env[outputVariable], s.Spec.Env[errorVariable] = s.Job.Output, cmp.Or(s.Job.Error, s.Job.Output)

@@ -83,10 +83,10 @@ func (c Cluster) ShowPartitions(names []string, oneLine bool) string {
 			"PartitionName="+name,
 			"AllowGroups=ALL AllowAccounts=ALL AllowQos=ALL",
 			"AllocNodes=ALL Default="+map[bool]string{true: "YES", false: "NO"}[name == task.DefaultQueue],
-			"DefaultTime=NONE",
-			"MaxNodes=UNLIMITED MaxTime=UNLIMITED MinNodes=0 LLN=NO MaxCPUsPerNode=UNLIMITED",
+			"DefaultTime="+settingText(g.settings.DefaultTimeout, longDuration, "NONE"),
+			"MaxNodes=UNLIMITED MaxTime="+settingText(g.settings.MaxTimeout, longDuration, "UNLIMITED")+" MinNodes=0 LLN=NO MaxCPUsPerNode=UNLIMITED",
 			"Nodes="+orNull(g.names()),
-			fmt.Sprintf("State=%s TotalCPUs=%d TotalNodes=%d", map[bool]string{false: "UP", true: "DOWN"}[g.paused], cpus, len(g.nodes)),
+			fmt.Sprintf("State=%s TotalCPUs=%d TotalNodes=%d", map[bool]string{false: "UP", true: "DOWN"}[g.settings.Paused], cpus, len(g.nodes)),
 			"DefMemPerNode=UNLIMITED MaxMemPerNode=UNLIMITED",
 			fmt.Sprintf("TRES=cpu=%d,mem=%s,node=%d", cpus, sizeText(memory), len(g.nodes)),
 		))

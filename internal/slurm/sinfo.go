@@ -45,7 +45,9 @@ func (c Cluster) partitions() []string {
 
 func (c Cluster) group(partition string) nodeGroup {
 	g := nodeGroup{partition: partition}
-	g.paused = slices.ContainsFunc(c.Queues, func(q ops.QueueInfo) bool { return q.Name == partition && q.Paused })
+	if i := slices.IndexFunc(c.Queues, func(q ops.QueueInfo) bool { return q.Name == partition }); i >= 0 {
+		g.settings = c.Queues[i].Queue
+	}
 	for _, n := range c.Nodes {
 		if allows(n.Queues, partition) {
 			g.nodes = append(g.nodes, n)
@@ -92,7 +94,7 @@ func (n Node) megabytes() string { return strconv.FormatInt(n.Offers[task.Memory
 // A nodeGroup is one row of sinfo: nodes of one partition that have the same values.
 type nodeGroup struct {
 	partition string
-	paused    bool
+	settings  task.Queue
 	nodes     []Node
 }
 
@@ -168,7 +170,7 @@ func (s Sinfo) Format(c Cluster, now time.Time) string {
 			rows = append(rows, all)
 		}
 		for _, n := range slices.DeleteFunc(all.nodes, s.omits) {
-			one := nodeGroup{partition, all.paused, []Node{n}}
+			one := nodeGroup{partition, all.settings, []Node{n}}
 			key := s.groupKey(one)
 			if i, ok := index[key]; !ok {
 				index[key], rows = len(rows), append(rows, one)
@@ -246,7 +248,7 @@ func sinfoFields() []field[nodeGroup] {
 			return g.partition
 		}},
 		{'R', "PartitionName", "PARTITION", func(g nodeGroup) string { return g.partition }},
-		{'a', "Available", "AVAIL", func(g nodeGroup) string { return map[bool]string{false: "up", true: "down"}[g.paused] }},
+		{'a', "Available", "AVAIL", func(g nodeGroup) string { return map[bool]string{false: "up", true: "down"}[g.settings.Paused] }},
 		{'D', "Nodes", "NODES", func(g nodeGroup) string { return strconv.Itoa(len(g.nodes)) }},
 		{'N', "NodeList", "NODELIST", nodeGroup.names},
 		{'n', "NodeHost", "HOSTNAMES", ofNode("", func(n Node) string { return cmp.Or(n.Host, n.Name) })},
@@ -262,8 +264,8 @@ func sinfoFields() []field[nodeGroup] {
 		{'C', "CPUsState", "CPUS(A/I/O/T)", usage(true)},
 		{'F', "NodeAIOT", "NODES(A/I/O/T)", usage(false)},
 		{'A', "NodeAI", "NODES(A/I)", func(g nodeGroup) string { a, i, _ := g.usage(false); return fmt.Sprintf("%d/%d", a, i) }},
-		{'l', "Time", "TIMELIMIT", fixed("infinite")},
-		{'L', "DefaultTime", "DEFAULTTIME", fixed("n/a")},
+		{'l', "Time", "TIMELIMIT", func(g nodeGroup) string { return settingText(g.settings.MaxTimeout, shortDuration, "infinite") }},
+		{'L', "DefaultTime", "DEFAULTTIME", func(g nodeGroup) string { return settingText(g.settings.DefaultTimeout, shortDuration, "n/a") }},
 		{'s', "Size", "JOB_SIZE", fixed("1-infinite")},
 		{'p', "PriorityTier", "PRIO_TIER", fixed("1")},
 		{'r', "Root", "ROOT", fixed("no")},
@@ -274,4 +276,12 @@ func sinfoFields() []field[nodeGroup] {
 		{'e', "FreeMem", "FREE_MEM", fixed("N/A")},
 		{'O', "CPUsLoad", "CPU_LOAD", fixed("N/A")},
 	}
+}
+
+// settingText formats a time limit of a partition.
+func settingText(d task.Duration, format func(time.Duration) string, unset string) string {
+	if d == 0 {
+		return unset
+	}
+	return format(time.Duration(d))
 }

@@ -76,8 +76,13 @@ func NewSqueue(o Options, me, defaultFormat string) (q Squeue, err error) {
 }
 
 // ShowsTimes reports whether the output depends on the start times of running jobs.
-func (q Squeue) ShowsTimes() bool {
-	const letters = "MLSe"
+func (q Squeue) ShowsTimes() bool { return q.uses("MLSe") }
+
+// ShowsStarts reports whether the output depends on the predicted start times of pending jobs.
+func (q Squeue) ShowsStarts() bool { return q.uses("S") }
+
+// uses reports whether one of the fields is printed or sorted by.
+func (q Squeue) uses(letters string) bool {
 	return slices.ContainsFunc(q.columns, func(c column[jobAt]) bool { return strings.IndexByte(letters, c.letter) >= 0 }) ||
 		slices.ContainsFunc(q.order, func(k sortKey) bool { return strings.IndexByte(letters, k.letter) >= 0 })
 }
@@ -151,7 +156,7 @@ func squeueFields() []field[jobAt] {
 			return limitText(j.limit(), func(d time.Duration) string { return shortDuration(max(0, d-j.elapsed(j.now))) })
 		}},
 		{'V', "SubmitTime", "SUBMIT_TIME", func(j jobAt) string { return timeText(j.Task.Submitted, "N/A") }},
-		{'S', "StartTime", "START_TIME", func(j jobAt) string { return timeText(cmp.Or(j.Start, j.Task.Next), "N/A") }},
+		{'S', "StartTime", "START_TIME", func(j jobAt) string { return timeText(cmp.Or(j.Start, j.ExpectedStart, j.Task.Next), "N/A") }},
 		{'e', "EndTime", "END_TIME", func(j jobAt) string { return timeText(j.expectedEnd(), "N/A") }},
 		{'C', "NumCPUs", "CPUS", func(j jobAt) string { return strconv.Itoa(j.cpus()) }},
 		{'c', "MinCpus", "MIN_CPUS", func(j jobAt) string { return strconv.Itoa(j.cpus() / j.nodes()) }},

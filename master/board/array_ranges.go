@@ -46,6 +46,9 @@ func (p *planner) assignElements(u Unit, r *record, to *capacity) {
 	} else if slices.Contains(to.reg.Knows, lease.Remote) {
 		most = min(most, maxRemoteRange)
 	}
+	if c.timeLimit() > 0 && to.bindingReservation(c) != nil { // backfill has allowed for one time limit
+		most = min(most, 1)
+	}
 	if a.interval > 0 || a.finishRunning { // the master decides about every start
 		most = min(most, 1)
 	}

@@ -14,13 +14,12 @@ func (b *Board) Moves(cost int) []Move {
 	b.ready.sort()
 	b.workers.refresh(b.quarantine.emptying)
 	b.reconsiderBlocked()
-	b.workers.clearReserved()
 	p := &b.planner
 	*p = planner{b: b, budget: cost, moves: p.moves[:0]}
 	b.owners.slots, b.ready.freeSlots, b.ready.depthFirst = b.workers.totals.slots, b.workers.totals.free, b.workers.anyLending()
 	if len(b.limits.byName) > 0 {
 		b.limits.recount(b.workers.hasUnknownUsage())
-		b.limits.updateReservations(&b.ready)
+		b.updateLimitReservations()
 	}
 	p.executeDirectives()
 	p.executeBulk()
@@ -32,10 +31,8 @@ func (b *Board) Moves(cost int) []Move {
 	p.endExpired()
 	p.skipDependents()
 	p.assignSuspects()
-	if b.classes.hasNeeds {
-		b.reservation.update(&b.clock, &b.ready, b.quarantine.emptying)
-	}
-	b.workers.compareReserved()
+	b.scanStarving()
+	b.updateReservations()
 	p.assignWaiting()
 	p.unassignObsolete()
 	p.cleanUpDeadWorkers()
@@ -56,6 +53,7 @@ type planner struct {
 	batch        taskBatch
 	oldestUnread Unit // valid if anyUnread is true
 	anyUnread    bool
+	manyQueues   bool // several queues compete in this round
 }
 
 // add plans a move. Until the move's result arrives, the unit is in the [moving] state and counts
@@ -68,7 +66,7 @@ func (p *planner) add(m Move) {
 		p.b.workers.unitChanged(m.Unit)
 	}
 	if m.To != "" {
-		p.b.workers.beginAssignment(m.To, m.Unit)
+		p.b.workers.beginAssignment(m.To, m.Unit, m.Timeout)
 	}
 }
 
@@ -103,12 +101,8 @@ func (p *planner) bind(m *Move, c *capacity, deaths int) {
 	b := p.b
 	of := b.units.classOf(m.Unit)
 	c.take(of)
-	if c.reserved == of {
-		// End the reservation, but leave c.reserved set. The next round then sees the change as
-		// added capacity.
-		b.reservation = reservation{}
-	}
-	m.To = c.worker
+	of.unitStarted(&b.clock)
+	m.To, m.Timeout = c.worker, of.imposedTimeout()
 	p.setSafeguards(m, c, of)
 	if m.Attempt <= 1 {
 		m.Waited = int64(b.units.waited(m.Unit.whole()) / time.Second)

@@ -131,7 +131,7 @@ func (s *sim) checkWorkConserving() {
 		for w := range s.assign {
 			reg, spec := s.registration(w), node.spec()
 			free, left, _ := s.capacity(w)
-			if d := s.workerDemand(node); d.Slots() <= free && left.Covers(d.Needs) && (w != s.b.reservation.worker || s.b.reservation.class == nil) && reg.Serves(node.queue) && len(spec.Unknown(reg.Knows)) == 0 && d.MetBy(&reg) {
+			if d := s.workerDemand(node); d.Slots() <= free && left.Covers(d.Needs) && len(s.b.workers.get(w).capacity.reserved) == 0 && reg.Serves(node.queue) && len(spec.Unknown(reg.Knows)) == 0 && d.MetBy(&reg) {
 				s.t.Fatalf("%d of queue %q waits, and %s has room", id, node.queue, w)
 			}
 		}

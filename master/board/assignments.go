@@ -1,5 +1,11 @@
 package board
 
+import (
+	"time"
+
+	"github.com/mwqueue/mw/task"
+)
+
 // An assignment is the scheduler's view of one unit on one worker.
 type assignment struct {
 	listing    uint32 // sequence number of the last listing that contained the assignment
@@ -8,6 +14,10 @@ type assignment struct {
 	prefetched bool  // assigned in excess of the worker's slots
 	cancelled  bool  // the worker has been ordered to stop the unit
 	zxid       int64 // the creation zxid; 0 if unknown
+
+	began   time.Duration // clock.elapsed at its creation
+	imposed task.Duration // see [task.Assignment].Timeout
+	gpu     int           // for a GPU share, 1 plus its index in [placement.SharedGPUs]; 0 until one is chosen
 }
 
 // A stage tracks how far an assignment has been confirmed.
@@ -30,12 +40,15 @@ type assignmentKey struct {
 }
 
 // beginAssignment counts a unit against a worker while the move that assigns it is in flight.
-func (t *workerTable) beginAssignment(name string, u Unit) {
+func (t *workerTable) beginAssignment(name string, u Unit, imposed task.Duration) {
 	w := t.get(name)
 	if _, ok := w.assigned[u]; !ok {
 		t.countAssigned(w, u, t.units.get(u), 1)
 	}
-	w.assigned[u] = assignment{since: w.listing, stage: creating, prefetched: len(w.assigned)+t.slotsStopping(w) >= w.reg.Slots+w.reg.Lent}
+	w.assigned[u] = assignment{
+		began: t.clock.elapsed(), imposed: imposed,
+		since: w.listing, stage: creating, prefetched: len(w.assigned)+t.slotsStopping(w) >= w.reg.Slots+w.reg.Lent,
+	}
 }
 
 // isMissing reports whether the question is about an assignment whose stage is [missing].
@@ -130,7 +143,7 @@ func (b *Board) assignmentReappeared(q Question, r *record) {
 	if _, ok := w.assigned[q.Unit]; !ok {
 		b.workers.countAssigned(w, q.Unit, r, 1)
 	}
-	w.assigned[q.Unit] = assignment{stage: created}
+	w.assigned[q.Unit] = assignment{stage: created, began: b.clock.elapsed()}
 	r.holders++
 	b.keys.hold(q.Unit, b.units.key(q.Unit))
 	b.units.setState(r, assigned)

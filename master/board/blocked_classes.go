@@ -7,7 +7,7 @@ import "slices"
 // down a class that can run.
 type blockedClasses struct {
 	blocked   indexedSet[*class]
-	mayStarve indexedSet[*class] // the blocked classes that need resources and have an eligible worker
+	mayStarve indexedSet[*class] // the blocked classes that have an eligible worker
 	pools     int                // the number of pools whose waiters include all blocked classes
 
 	unblockChecks int // how often a blocked class was checked against a worker; read by tests
@@ -27,7 +27,7 @@ func (s *readySet) block(c *class, infeasible bool) {
 
 func (s *readySet) setInfeasible(c *class, infeasible bool) {
 	c.infeasible = infeasible && c.blocked
-	s.mayStarve.set(c, c.blocked && !infeasible && len(c.demand.Needs) > 0)
+	s.mayStarve.set(c, c.blocked && !infeasible)
 }
 
 // reactivate includes a blocked class in scheduling rounds again.

@@ -45,7 +45,7 @@ type limit struct {
 	inFlight int64         // starts whose writes are not confirmed yet
 
 	claimants int       // the classes that have a claim on the limit
-	holder    candidate // the unit that gets the reservation; valid only in limitTable.updateReservations
+	holder    candidate // the unit that gets the reservation; valid only in Board.updateLimitReservations
 	keys      int       // the entries of the keyTable to which the limit applies
 }
 
@@ -60,7 +60,7 @@ type claim struct {
 	*limit
 	n int64
 	// The class may use the limit's reserved amount, because it comes earlier in scheduling order
-	// than the unit that holds the reservation.
+	// than the unit that holds the reservation, or does not delay that unit.
 	outranks bool
 }
 
@@ -342,95 +342,6 @@ func (b *Board) StartsRead(all task.Started, written time.Time) {
 			}
 		}
 	}
-}
-
-// A limitReservation reserves part of a limit for the next unit, so that smaller units cannot
-// starve that unit. The reservation has a timeout, because the unit may also be waiting for
-// something else. After a timeout, nothing is reserved for the same duration, and then the
-// reservation is renewed with twice the timeout.
-type limitReservation struct {
-	class   *class // the unit's class; nil if nothing is reserved
-	n       int64
-	unit    Unit
-	since   time.Duration // a clock.elapsed value
-	timeout time.Duration
-}
-
-// updateReservations reserves part of each limit for the first unit, in scheduling order, that
-// smaller units could starve. Classes that come before that unit are allowed to use the reserved
-// amount.
-func (t *limitTable) updateReservations(ready *readySet) {
-	var claimants []candidate
-	for _, l := range t.claimed.items {
-		l.holder = candidate{}
-	}
-	for _, c := range t.claimants.items {
-		if c.ready == 0 || len(c.unsupported) > 0 {
-			continue
-		}
-		for _, q := range []*readyQueue{&c.waiting, &c.suspects} {
-			if ready.trim(q) {
-				claimants = append(claimants, ready.candidate(c, q))
-			}
-		}
-	}
-	for _, c := range claimants {
-		if !ready.units.isStarving(c.units.first()) || !c.needsLimitReservation(ready.workers) {
-			continue
-		}
-		for _, k := range c.claims {
-			if k.holder.class == nil || c.precedes(k.holder) {
-				k.holder = c
-			}
-		}
-	}
-	for _, l := range t.claimed.items {
-		if l.holder.class != nil {
-			l.reserveFor(l.holder, t.clock)
-		} else {
-			l.reserved = limitReservation{}
-		}
-	}
-	for _, c := range claimants {
-		for i := range c.claims {
-			c.claims[i].outranks = false
-		}
-	}
-	for _, c := range claimants { // A class appears twice if it has both ordinary waiting units and waiting suspects.
-		for i, k := range c.claims {
-			c.claims[i].outranks = k.outranks || k.reserved.class != nil && c.precedes(k.holder)
-		}
-	}
-}
-
-// needsLimitReservation reports whether smaller units could starve the class. That requires two
-// things. The class needs several resources, or more than one of a single resource. It could also
-// run if enough of its limits were available.
-func (c *class) needsLimitReservation(workers *workerTable) bool {
-	needsOne := c.claims[0].n <= 1 && len(c.fullDemand.Needs)+len(c.fullDemand.On) == 1
-	exceedsLimit := func(k claim) bool { return k.n > max(k.Most, k.Starts) }
-	if needsOne || slices.ContainsFunc(c.claims, exceedsLimit) {
-		return false
-	}
-	return c.queue.isOpen() && c.usage.isOpen() && workers.hasCapable(c)
-}
-
-// reserveFor starts, continues or pauses the reservation for the candidate's first unit.
-func (l *limit) reserveFor(c candidate, clock *clock) {
-	r, now, u := &l.reserved, clock.elapsed(), c.units.first()
-	if r.timeout == 0 || r.unit != u {
-		*r = limitReservation{unit: u, since: now, timeout: reserveAfter}
-	}
-	end := r.since + r.timeout
-	if now >= end+r.timeout {
-		r.since, r.timeout = now, min(2*r.timeout, maxReserveTimeout)
-		end = r.since + r.timeout
-	}
-	r.class, r.n = c.class, c.claims[slices.IndexFunc(c.claims, func(k claim) bool { return k.limit == l })].n
-	if now >= end {
-		r.class, r.n, end = nil, 0, end+r.timeout
-	}
-	clock.wakeAt(clock.start.Add(end))
 }
 
 // Limits returns the state of all cluster-wide limits, sorted by name.

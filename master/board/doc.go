@@ -37,6 +37,10 @@
 //	key_limits.go               keyTable      limits per key; key_turns.go lets the keys take turns
 //	workers.go                  workerTable   workers, their assignments and their capacity
 //	worker_pools.go             poolTable     the index of the workers by eligibility and free capacity
+//	starvation.go               starvationScan the classes that may need a reservation
+//	reservations.go             reservation   reserved workers and backfill, planned with timeline.go
+//	preemption.go               preemption    units that are requeued for other queues
+//	start_forecast.go           forecast      predicted start times
 //	read_scheduling.go          readQueue     pending reads, by urgency
 //	dependencies.go             dependencies  the dependency graph
 //	delay_expiry_timers.go      timers        delays, retries and expiry
@@ -92,7 +96,7 @@
 //
 // A free slot goes to the queue with the lowest recent usage relative to its weight. Usage is
 // tracked within a term only; each term starts from the current assignments. Within the queue, the
-// slot goes to the owner with the lowest recent usage; see fair_share_owners.go. The following rules
+// slot goes to the owner with the lowest dominant share; see fair_share_resources.go. The following rules
 // order the units of one owner.
 //
 // Within a class, the oldest unit goes first, to the worker with the most free slots. Classes are
@@ -112,6 +116,7 @@
 //	placeMultiNode   a multi-node unit gets all of its workers, or none
 //	selectWorker     the class's limits allow a start, and a worker has room
 //	checkFreeSlot    the worker has a free slot, or the unit may be prefetched
+//	protectStarving  a starving unit that would be overtaken gets a reservation first
 //	awaitFreshRead   the unit was read recently
 //
 // A rejection is recorded per class, in memory. [Board.Causes] reports it to clients, together with the

@@ -26,6 +26,9 @@ type queue struct {
 	blockedUnits int // the sum of class.ready over its blocked classes
 	group        int // see [grouper.split]
 
+	capacity        footprint // see [ownerTable.capacityOf]
+	capacityVersion uint64
+
 	unknown *queue // see queueTable.unknown
 }
 
@@ -79,6 +82,8 @@ type queueTable struct {
 	zxid    int64  // zxid of the latest listing of /queues
 	round   uint32 // counts fair-share rounds
 	grouper grouper
+
+	preemptible indexedSet[*queue]
 }
 
 func newQueueTable(c *clock) queueTable {
@@ -128,7 +133,8 @@ func (b *Board) QueuesListed(names []string, zxid int64) {
 	}
 	for name, q := range t.byName {
 		if q.listed && !present[name] {
-			q.listed, q.zxid, q.Queue = false, 0, task.Queue{}
+			q.listed, q.zxid = false, 0
+			b.applySettings(q, task.Queue{})
 		}
 	}
 }
@@ -140,7 +146,19 @@ func (b *Board) QueueSet(name string, settings task.Queue, zxid int64) {
 	if zxid < q.zxid || !q.listed && zxid <= b.queues.zxid { // stale, or the znode was deleted since
 		return
 	}
-	q.Queue, q.zxid, q.listed = settings, zxid, true
+	q.zxid, q.listed = zxid, true
+	b.applySettings(q, settings)
+}
+
+func (b *Board) applySettings(q *queue, s task.Queue) {
+	if s.HalfLife != q.HalfLife {
+		b.owners.halfLifeChanging(q)
+	}
+	if s.DefaultTimeout != q.DefaultTimeout || s.MaxTimeout != q.MaxTimeout || s.Preemptible != q.Preemptible {
+		b.workers.demandsChanged()
+	}
+	q.Queue = s
+	b.queues.preemptible.set(q, s.Preemptible)
 }
 
 // A share holds one queue's candidates during a scheduling round.
@@ -222,19 +240,25 @@ func (t *queueTable) startRound(cs []candidate) shares {
 // with blocked classes is not idle, so it keeps its credit for the slots that it does not get.
 func (q *queue) waitedIn(round uint32) bool { return q.waitedRound == round || q.blockedUnits > 0 }
 
-// next returns the share with the lowest usage, which gets the next free slot. In a tie, the share
-// whose first candidate comes earlier in scheduling order wins. It returns nil if no candidates
-// remain.
+// next returns the share that gets the next free slot, or nil if no candidates remain.
 func (ss shares) next() *share {
 	var best *share
 	for i := range ss {
 		s := &ss[i]
 		s.nextOwner()
-		if len(s.candidates) > 0 && (best == nil || s.usage < best.usage || s.usage == best.usage && s.candidates[0].before(best.candidates[0])) {
+		if len(s.candidates) > 0 && (best == nil || s.precedes(best)) {
 			best = s
 		}
 	}
 	return best
+}
+
+// precedes orders shares by usage, and then by their first candidates. Preemptible queues come last.
+func (s *share) precedes(t *share) bool {
+	if s.queue.Preemptible != t.queue.Preemptible {
+		return t.queue.Preemptible
+	}
+	return s.usage < t.usage || s.usage == t.usage && s.candidates[0].before(t.candidates[0])
 }
 
 // Queues returns the state of all known queues, sorted by name. A queue is known if it is the

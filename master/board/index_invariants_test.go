@@ -80,7 +80,6 @@ func checkWorkerSets(b *Board) error {
 		{"ordered", t.withOrders.items, func(w *worker) bool { return len(w.orders) > 0 }},
 		{"sick", t.health.sick.items, func(w *worker) bool { return w.record.State != "" }},
 		{"failing", t.health.failing.items, func(w *worker) bool { return w.acceptsUnits() && w.health.IsFailing() }},
-		{"reserved", t.reserved, func(w *worker) bool { return w.capacity.reserved != nil }},
 		{"recently dead", t.casualties.workers.items, func(w *worker) bool {
 			return !w.alive && len(w.assigned) > 0 && w.diedAt != 0 && t.clock.elapsed()-w.diedAt <= massFailureWindow
 		}},
@@ -340,7 +339,7 @@ func placeFor(b *Board, c *class, isLastRound bool) string {
 	nodes := 0
 	for _, w := range b.workers.sorted() {
 		to := &w.capacity
-		if to.free == 0 || w.queued[toUnblock] && !isLastRound || to.reserved != nil || !to.hasRoom(c) || !to.canJoin(c) || c.timeout > 0 && w.health.Restricted {
+		if to.free == 0 || w.queued[toUnblock] && !isLastRound || len(to.reserved) > 0 || !to.hasRoom(c) || !to.canJoin(c) || c.timeout > 0 && w.health.Restricted {
 			continue
 		}
 		if nodes++; nodes >= c.nodes {

@@ -11,7 +11,7 @@ import (
 // This file implements gang scheduling for multi-node tasks; package gang describes the records.
 //
 // One move assigns a task to all of its workers, so tasks cannot deadlock by holding a part of what
-// they need. A task that has waited for long gets the [reservation], which then covers all its
+// they need. A task that has waited for long gets a [reservation], which then covers all its
 // workers. Multi-node tasks are never isolated as suspects.
 
 // A nodeShare is the scheduler's view of a further worker's part in a multi-node task.
@@ -148,12 +148,16 @@ func (t *workerTable) hasEnoughNodes(of *class) bool {
 
 // assignNodes plans the assignment of the oldest unit of a multi-node class, and reports whether it
 // has done so. A unit waits until the workers of its previous attempt have stopped its processes.
-func (p *planner) assignNodes(of *class, u Unit, avoid func(string) bool) bool {
+func (p *planner) assignNodes(x candidate, avoid func(string) bool) bool {
+	of, u := x.class, x.units.first()
 	b, r := p.b, p.b.units.get(u)
 	if len(b.workers.sharers[u]) > 0 {
 		return false
 	}
 	chosen := p.chooseNodes(of, avoid)
+	for slices.ContainsFunc(chosen, func(c *capacity) bool { return b.reserveAgainst(x, c) }) {
+		chosen, p.batch = p.chooseNodes(of, avoid), taskBatch{}
+	}
 	switch {
 	case chosen == nil:
 		if of.mayStart() {
@@ -179,9 +183,6 @@ func (p *planner) assignNodes(of *class, u Unit, avoid func(string) bool) bool {
 		c.reduced()
 		m.Workers = append(m.Workers, c.worker)
 		b.workers.setShare(c.owner, u, nodeShare{stage: creating})
-	}
-	if b.reservation.class == of {
-		b.reservation = reservation{}
 	}
 	p.add(m)
 	return true
@@ -223,29 +224,5 @@ func (p *planner) removeDeadShares(w *worker) {
 			w.shares[u] = s
 			p.add(Move{Kind: Unassign, Unit: u, From: w.name, IsShare: true})
 		}
-	}
-}
-
-// reserveFurtherNodes extends the reservation from its first worker to all workers that its class
-// needs. It keeps the workers that are already reserved, and adds those that are closest to fitting.
-func (r *reservation) reserveFurtherNodes(workers *workerTable, emptying string) {
-	mayReserve := func(c *capacity) bool {
-		return c.isOpen && c.worker != r.worker && !c.hasSuspect && c.worker != emptying && c.canJoin(r.class)
-	}
-	others := workers.sample(r.class, r.class.nodes+sampleSize, func(c *capacity) bool { return c.owner.lastReserved != r.class && mayReserve(c) })
-	distance := make(map[*capacity]float64, len(others))
-	for _, c := range others {
-		distance[c] = c.deficit(r.class)
-	}
-	for _, w := range workers.reserved {
-		if c := &w.capacity; w.lastReserved == r.class && mayReserve(c) {
-			others, distance[c] = append(others, c), min(c.deficit(r.class), 0)
-		}
-	}
-	slices.SortFunc(others, func(c, d *capacity) int {
-		return cmp.Or(cmp.Compare(distance[c], distance[d]), cmp.Compare(c.worker, d.worker))
-	})
-	for _, c := range others[:min(len(others), r.class.nodes-1)] {
-		workers.reserve(c, r.class)
 	}
 }

@@ -16,6 +16,11 @@ import (
 type ownerTable struct {
 	clock   *clock
 	unknown *queue // see queueTable.unknown
+	pools   *poolTable
+
+	isUnsaved        bool // see [Board.DueUsages]
+	nextSave         time.Time
+	anyQuotaReserved bool // see [Board.reserveQuotas]
 
 	byName map[string]*taskOwner
 	usages map[usageKey]*ownerUsage
@@ -42,11 +47,15 @@ type taskOwner struct {
 	name       string
 	assigned   int // assignments in all queues, including those being created
 	maxRunning int // 0 means no limit
+
+	quota task.Amounts
+	used  footprint // in all queues
+	next  *class    // part of the quota is kept for a unit of this class; may be nil
 }
 
-func newOwnerTable(c *clock, unknown *queue) ownerTable {
+func newOwnerTable(c *clock, unknown *queue, pools *poolTable) ownerTable {
 	return ownerTable{
-		clock: c, unknown: unknown,
+		clock: c, unknown: unknown, pools: pools,
 		byName: make(map[string]*taskOwner), usages: make(map[usageKey]*ownerUsage), settings: make(map[string]ownerSettings),
 	}
 }
@@ -64,12 +73,12 @@ func (t *ownerTable) usageOf(q *queue, name string) *ownerUsage {
 	o := t.byName[name]
 	if o == nil {
 		o = &taskOwner{name: name}
-		o.maxRunning, _ = t.limitsOf(name)
+		t.applyLimits(o)
 		t.byName[name] = o
 	}
 	k := usageKey{q, name}
 	if t.usages[k] == nil {
-		t.usages[k] = &ownerUsage{table: t, owner: o}
+		t.usages[k] = &ownerUsage{table: t, owner: o, queue: q}
 	}
 	return t.usages[k]
 }
@@ -84,18 +93,22 @@ func (t *ownerTable) limitsOf(name string) (running, waiting int) {
 // resetUsage clears the usage of all owners.
 func (t *ownerTable) resetUsage() {
 	for _, u := range t.usages {
-		*u = ownerUsage{table: t, owner: u.owner}
-		u.owner.assigned = 0
+		*u = ownerUsage{table: t, owner: u.owner, queue: u.queue}
+		u.owner.assigned, u.owner.used, u.owner.next = 0, footprint{}, nil
 	}
+	t.isUnsaved = false
 }
 
-// removeUnused removes the usages and owners that none of the classes refers to.
+// minKeptUsage is the usage below which an owner without tasks is forgotten.
+const minKeptUsage = 1e-6
+
+// removeUnused removes the usages and owners that have decayed, unless one of the classes refers to them.
 func (t *ownerTable) removeUnused(classes []*class) {
 	used := make(map[*ownerUsage]bool)
 	for _, c := range classes {
 		used[c.usage] = true
 	}
-	maps.DeleteFunc(t.usages, func(_ usageKey, u *ownerUsage) bool { return !used[u] })
+	maps.DeleteFunc(t.usages, func(_ usageKey, u *ownerUsage) bool { return !used[u] && u.level() < minKeptUsage })
 	clear(t.byName)
 	for k, u := range t.usages {
 		t.byName[k.owner] = u.owner
@@ -127,8 +140,15 @@ func (b *Board) OwnerSet(name string, l owners.Limits, zxid int64) {
 
 func (t *ownerTable) applySettings() {
 	t.defaults = t.settings[owners.Default].Limits
-	for name, o := range t.byName {
-		o.maxRunning, _ = t.limitsOf(name)
+	for _, o := range t.byName {
+		t.applyLimits(o)
+	}
+}
+
+func (t *ownerTable) applyLimits(o *taskOwner) {
+	if o.name != "" {
+		o.maxRunning, _ = t.limitsOf(o.name)
+		o.quota = quotaOf(t.settings[o.name].EffectiveQuota(t.defaults))
 	}
 }
 
@@ -211,18 +231,22 @@ func (b *Board) Owners() []owners.State {
 type ownerUsage struct {
 	table *ownerTable
 	owner *taskOwner
+	queue *queue
 	group int // see [grouper.split]
 
+	isRestored  bool          // the average already includes the assignments from before the term
+	lastOverdue time.Duration // clock.elapsed when an overdue unit last started
+
 	units     int           // assignments, including prefetched units and those being created
-	slots     int           // the slots that those units need
-	average   float64       // exponential moving average of the occupied slots
+	used      footprint     // the resources that those units need
+	average   float64       // exponential moving average of the dominant share
 	released  float64       // decaying count of the assignments that have ended
 	heldFor   float64       // decaying sum of the seconds for which assignments have existed
 	updatedAt time.Duration // the clock.elapsed value of the last three fields
 }
 
 const (
-	ownerUsageDecay = 5 * time.Minute    // time constant of ownerUsage.average
+	ownerUsageDecay = 5 * time.Minute    // default time constant of ownerUsage.average
 	durationDecay   = 2 * time.Second    // time constant of ownerUsage.released and ownerUsage.heldFor
 	shortAssignment = 2 * prefetchWindow // includes the time that a prefetched unit waits on its worker
 )
@@ -234,25 +258,37 @@ func (u *ownerUsage) update() {
 	if age <= 0 {
 		return
 	}
-	// Prefetched units can far outnumber the slots, but they cannot occupy more than the cluster has.
-	occupied := float64(min(u.slots, cmp.Or(u.table.slots, u.slots)))
-	u.average = occupied + (u.average-occupied)*math.Exp(-age/float64(ownerUsageDecay))
+	u.average = u.queue.decayed(u.average, u.occupied(), now-u.updatedAt)
 	kept := math.Exp(-age / float64(durationDecay))
 	u.released, u.heldFor = u.released*kept, u.heldFor*kept+float64(u.units)*durationDecay.Seconds()*(1-kept)
 	u.updatedAt = now
 }
 
-// add counts n new assignments that need the given number of slots each. n may be negative.
-func (u *ownerUsage) add(n, slots int) {
-	u.update()
-	u.units, u.slots, u.owner.assigned = u.units+n, u.slots+n*slots, u.owner.assigned+n
-	u.released += float64(max(0, -n))
+// occupied returns the owner's dominant share. Prefetched units can far outnumber the slots, but they cannot
+// occupy more than the cluster has.
+func (u *ownerUsage) occupied() float64 {
+	return min(u.table.dominantShare(u.queue, &u.used), float64(cmp.Or(u.table.slots, math.MaxInt)))
 }
 
-// addExisting counts n assignments as if they had existed for a long time.
-func (u *ownerUsage) addExisting(n, slots int) {
-	u.add(n, slots)
-	u.average = max(0, u.average+float64(n*slots))
+// add counts n new assignments that need the given resources each. n may be negative.
+func (u *ownerUsage) add(n int, each footprint) {
+	u.update()
+	u.units, u.owner.assigned = u.units+n, u.owner.assigned+n
+	u.used.add(each, n)
+	u.owner.used.add(each, n)
+	u.released += float64(max(0, -n))
+	if u.queue.HalfLife > 0 || each.others[task.MilliGPUs] > 0 {
+		u.table.isUnsaved = true
+	}
+}
+
+// addExisting counts n assignments from before the term. Without saved usage, they count as if they had existed
+// for a long time.
+func (u *ownerUsage) addExisting(n int, each footprint) {
+	if u.add(n, each); u.isRestored || u.queue.HalfLife > 0 {
+		return
+	}
+	u.average = max(0, u.average+float64(n)*u.table.dominantShare(u.queue, &each))
 	u.average = min(u.average, float64(cmp.Or(u.table.slots, math.MaxInt)))
 }
 
@@ -261,7 +297,7 @@ func (u *ownerUsage) addExisting(n, slots int) {
 // there are few slots.
 func (u *ownerUsage) level() float64 {
 	u.update()
-	return u.average + float64(u.slots)
+	return u.average + u.queue.currentWeight()*u.table.dominantShare(u.queue, &u.used)
 }
 
 // hasShortUnits reports whether the owner's recent assignments were short on average.

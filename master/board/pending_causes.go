@@ -31,6 +31,8 @@ func (b *Board) Causes(u Unit) (causes []placement.Cause) {
 	add(c.queue.Paused, placement.QueuePaused)
 	add(c.queue.isFull(), placement.QueueLimit)
 	add(!c.usage.isOpen(), placement.OwnerLimit)
+	add(!c.fitsQuota(), placement.OwnerQuota)
+	add(c.exceedsMaxTimeout(), placement.QueueTimeout)
 	add(!c.fitsLimits() || c.keyed.isUnknown() || b.units.key(u) != nil && !b.ready.keyAdmits(u, c), placement.ClusterLimit)
 	cause := b.workerCause(r, c)
 	add(cause != "", cause)

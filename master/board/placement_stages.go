@@ -15,6 +15,7 @@ var placementStages = [...]struct {
 	{run: (*planner).placeMultiNode, cause: placement.NoCapacity},
 	{run: (*planner).selectWorker, cause: placement.NoCapacity},
 	{run: (*planner).checkFreeSlot, cause: placement.NoCapacity},
+	{run: (*planner).protectStarving},
 	{run: (*planner).awaitFreshRead},
 }
 
@@ -48,7 +49,11 @@ func (p *planner) assignWaiting() {
 	}
 	b.ready.unblock()
 	p.oldestUnread, p.anyUnread = b.reads.oldestUnread()
+	if !p.assignReserved() {
+		return
+	}
 	ss := b.queues.startRound(b.ready.candidates(b.ready.activeClasses(), regularQueue))
+	p.manyQueues = len(ss) > 1
 	for p.budget > 0 && p.anyAvailable() {
 		s := ss.next()
 		if s == nil {
@@ -105,12 +110,18 @@ func (p *planner) awaitOlderUnits(x *proposal) verdict {
 	return nextStage
 }
 
-// awaitElements skips an array while its element states are being read.
+// awaitElements skips an array while its element states are being read. Other owners and queues wait for the
+// read, because they would otherwise take the array's share.
 func (p *planner) awaitElements(x *proposal) verdict {
-	if x.isArray && !p.prepareArray(x.unit, p.b.units.get(x.unit)) {
-		return skipClass
+	b := p.b
+	if !x.isArray || p.prepareArray(x.unit, b.units.get(x.unit)) {
+		return nextStage
 	}
-	return nextStage
+	isContended := x.share.oldest != nil || p.manyQueues
+	if isContended && b.arrays.get(x.unit).beingRead && b.workers.choose(x.class, nil) != nil {
+		return stopRound
+	}
+	return skipClass
 }
 
 // placeMultiNode is the last stage for a unit that needs several workers.
@@ -118,7 +129,7 @@ func (p *planner) placeMultiNode(x *proposal) verdict {
 	switch {
 	case !x.isMultiNode():
 		return nextStage
-	case p.assignNodes(x.class, x.unit, p.b.recovery.workersToAvoid(x.unit, "")):
+	case p.assignNodes(x.candidate, p.b.recovery.workersToAvoid(x.unit, "")):
 		return placed
 	}
 	return skipClass

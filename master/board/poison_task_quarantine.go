@@ -130,7 +130,7 @@ func (q *quarantine) emptyWorker(suspect candidate, avoid func(string) bool, rea
 			return
 		}
 		w.noSuspectsUntil = clock.now.Add(clock.now.Sub(q.since))
-		q.timeout = min(2*timeout, maxReserveTimeout)
+		q.timeout = min(2*timeout, maxEmptyingTimeout)
 	}
 	q.emptying = ""
 	busy := t.sample(suspect.class, sampleSize, func(c *capacity) bool { return c.load > 0 && q.mayIsolate(c, suspect.class, ready, clock) })
@@ -153,7 +153,7 @@ func (q *quarantine) blocker(of *class, workers *workerTable) (suspect Unit, wor
 		return Unit{}, ""
 	}
 	u := workers.usageOf(w)
-	if c := (capacity{reg: &w.reg, free: u.FreeSlots(&w.reg), left: u.Left}); !c.canRun(of) || !c.hasRoom(of) {
+	if c := (capacity{reg: &w.reg, free: u.FreeSlots(&w.reg), left: u.Left}); !c.canRun(of) || !c.fits(of) {
 		return Unit{}, ""
 	}
 	return q.unit, w.name
@@ -197,3 +197,6 @@ func (t *workerTable) onlyUnit(w *worker) (Unit, *record) {
 func (w *worker) mayBeSuspect(u Unit, r *record) bool {
 	return r.readAt == 0 && r.state == assigned && w.assigned[u].stage != creating && w.alive && w.reg.Slots > 1
 }
+
+// maxEmptyingTimeout caps the timeout for emptying a worker, which doubles on each try.
+const maxEmptyingTimeout = 24 * time.Hour

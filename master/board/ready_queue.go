@@ -120,7 +120,7 @@ func (s *readySet) reset() {
 	s.unsorted, s.suspected, s.active = nil, nil, nil
 	for _, c := range s.classes.all {
 		c.waiting, c.suspects, c.pending, c.ready = readyQueue{}, readyQueue{}, 0, 0
-		c.isActive = false
+		c.isActive, c.reservation = false, nil
 		c.rotation = rotation{}
 	}
 }
@@ -374,7 +374,7 @@ func (b *Board) Place(u Unit) task.Place {
 	}
 	c := b.units.classOf(u)
 	b.describeOwner(c, &p)
-	other, worker := b.reservation.blocker(c, &b.ready, &b.workers)
+	other, worker := b.reservations.blocker(c, &b.ready)
 	if worker == "" {
 		other, worker = b.quarantine.blocker(c, &b.workers)
 	}

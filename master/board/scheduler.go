@@ -17,32 +17,36 @@ type Board struct {
 	roots    map[string]int64 // the creation zxid of each root znode
 	replaced bool             // a root znode was deleted, and possibly recreated
 
-	clock       clock
-	events      eventLog
-	queues      queueTable
-	owners      ownerTable
-	limits      limitTable
-	keys        keyTable
-	classes     classTable
-	units       unitTable
-	ready       readySet
-	workers     workerTable
-	reads       readQueue
-	timers      timers
-	deps        dependencies
-	directives  directives
-	bulk        bulkRequests
-	arrays      arrayTable
-	managed     managedTable
-	recovery    lossRecovery
-	unrunnable  unrunnableUnits
-	quarantine  quarantine
-	reservation reservation
-	retention   retention
-	throughput  throughput
-	waiting     waitingLimits
-	specs       specCache
-	hooks       hookhealth.Report // only the failures; see [Board.Hooks]
+	clock      clock
+	events     eventLog
+	queues     queueTable
+	owners     ownerTable
+	limits     limitTable
+	keys       keyTable
+	classes    classTable
+	units      unitTable
+	ready      readySet
+	workers    workerTable
+	reads      readQueue
+	timers     timers
+	deps       dependencies
+	directives directives
+	bulk       bulkRequests
+	arrays     arrayTable
+	managed    managedTable
+	recovery   lossRecovery
+	unrunnable unrunnableUnits
+	quarantine quarantine
+	retention  retention
+	throughput throughput
+	waiting    waitingLimits
+	specs      specCache
+	hooks      hookhealth.Report // only the failures; see [Board.Hooks]
+
+	reservations reservationTable
+	starvation   starvationScan
+	preemption   preemption
+	forecast     forecast
 
 	replacements []replacement // pending work for debounced tasks
 
@@ -70,7 +74,7 @@ func New(l Limits, now time.Time) *Board {
 	b := &Board{roots: make(map[string]int64), clock: clock{start: now.Add(-1), now: now}}
 	c, units, workers := &b.clock, &b.units, &b.workers
 	b.queues = newQueueTable(c)
-	b.owners = newOwnerTable(c, b.queues.unknown)
+	b.owners = newOwnerTable(c, b.queues.unknown, &workers.pools)
 	b.limits = limitTable{clock: c, byName: make(map[string]*limit)}
 	b.classes = newClassTable(&b.queues, &b.owners, &b.limits, l.Knows)
 	b.units = unitTable{clock: c, events: &b.events, classes: &b.classes}
@@ -135,7 +139,8 @@ func (b *Board) reset() {
 	b.managed.reset()
 	b.bulk, b.waiting = nil, waitingLimits{cluster: b.waiting.cluster}
 	b.timers.retries, b.timers.expired, b.recovery.lost, b.unrunnable.pending, b.workers.obsolete = nil, nil, nil, nil, nil
-	b.quarantine, b.reservation, b.specs, b.events.parksLogged = quarantine{}, reservation{}, specCache{}, 0
+	b.reservations, b.starvation, b.preemption, b.forecast = reservationTable{}, starvationScan{}, preemption{}, forecast{}
+	b.quarantine, b.specs, b.events.parksLogged = quarantine{}, specCache{}, 0
 	clear(b.events.unlisted[:])
 	for _, w := range b.workers.sorted() {
 		w.reset()

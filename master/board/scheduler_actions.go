@@ -29,6 +29,7 @@ type Move struct {
 	Version int32 // the expected version of the assignment znode that is deleted
 
 	Safeguards task.Safeguards // set if the move assigns the unit
+	Timeout    task.Duration   // see [task.Assignment].Timeout
 
 	Starts   []byte          // the rate-limit state to persist with the assignment; see [task.Started]
 	KeyStart *keylimit.Start // the start under a rate limit per key, to persist with the assignment

@@ -53,7 +53,7 @@ func classKeyOf(s task.Spec) classKey {
 // owner, priority and requirements.
 type class struct {
 	classKey
-	clock       *clock      // nil in the built-in classes, which have no timeout
+	clock       *clock
 	queue       *queue      // nil if the class's ID is free
 	usage       *ownerUsage // the owner's usage of the queue
 	waiting     readyQueue  // waiting units, except suspects
@@ -75,13 +75,18 @@ type class struct {
 	pools       classPools
 	durations   durationSample
 	isActive    bool // the class is in readySet.active
+
+	footprint   footprint     // the resources of one unit
+	reservation *reservation  // for the first waiting unit; may be nil
+	lastActive  time.Duration // clock.elapsed when a unit last started or ended
 }
 
 // mayStart reports whether another unit of the class may start, assuming that some worker has
 // capacity. Unlike the capacity check, its result is never cached. Any condition that can change
 // while the workers stay the same must therefore be checked here, and have a cause in [Board.Causes].
 func (c *class) mayStart() bool {
-	return c.queue != nil && len(c.unsupported) == 0 && c.queue.isOpen() && c.usage.isOpen() && c.fitsLimits() && !c.keyed.isUnknown()
+	return c.queue != nil && len(c.unsupported) == 0 && c.queue.isOpen() && c.usage.isOpen() &&
+		c.fitsQuota() && !c.exceedsMaxTimeout() && c.fitsLimits() && !c.keyed.isUnknown()
 }
 
 // MayRequire reports whether a task requires a capability, or has a spec that has not been read.
@@ -126,7 +131,10 @@ func newClassTable(queues *queueTable, owners *ownerTable, limits *limitTable, s
 	q := queues.get(k.queueName)
 	return classTable{
 		queues: queues, owners: owners, limits: limits, supported: supported,
-		all: []*class{{queue: queues.unknown, usage: owners.usageOf(queues.unknown, "")}, {classKey: k, queue: q, usage: owners.usageOf(q, "")}},
+		all: []*class{
+			{clock: queues.clock, queue: queues.unknown, usage: owners.usageOf(queues.unknown, ""), footprint: footprint{slots: 1}},
+			{classKey: k, clock: queues.clock, queue: q, usage: owners.usageOf(q, ""), footprint: footprint{slots: 1}},
+		},
 		ids: map[classKey]classID{k: plain},
 	}
 }
@@ -167,6 +175,7 @@ func (t *classTable) intern(of task.Seq, s task.Spec, declinedBy ...string) (id 
 	t.ids[k] = id
 	*t.all[id] = class{classKey: k, clock: t.queues.clock, queue: t.queues.get(k.queueName), fullDemand: s.Demand(), requires: s.Requires, unsupported: s.Unknown(t.supported)}
 	t.all[id].usage = t.owners.usageOf(t.all[id].queue, k.ownerName)
+	t.all[id].footprint = footprintOf(t.all[id].fullDemand, k.nodes)
 	t.limits.splitDemand(t.all[id])
 	if len(s.On) > 0 || s.Constraint != "" {
 		t.selecting = append(t.selecting, t.all[id])
@@ -180,8 +189,8 @@ func (t *classTable) moveAssigned(fromID, toID classID, n int, now time.Duration
 	from.assigned -= n
 	to.assigned += n
 	if n > 0 && from != to {
-		from.usage.addExisting(-n, from.totalSlots())
-		to.usage.addExisting(n, to.totalSlots())
+		from.usage.addExisting(-n, from.footprint)
+		to.usage.addExisting(n, to.footprint)
 	}
 	if from.queue != to.queue {
 		from.queue.addExisting(-n, now)
@@ -237,7 +246,10 @@ func (t *classTable) compact(records *recordStore, now time.Duration) bool {
 		*t.all[id] = class{}
 		t.free = append(t.free, classID(id))
 	}
-	t.queues.removeUnused(usedQueues)
 	t.owners.removeUnused(t.all)
+	for k := range t.owners.usages {
+		usedQueues[k.queue] = true
+	}
+	t.queues.removeUnused(usedQueues)
 	return true
 }

@@ -105,7 +105,7 @@ type taskBatch struct {
 // worker does not, because it would not hand them back if they turned out to be long.
 func beginBatch(c *capacity, of *class, mayQueue bool, now time.Time) taskBatch {
 	b := taskBatch{to: c, first: of}
-	isIdle := c.load == 0 && c.free > 0 && !c.trial && c.reserved == nil
+	isIdle := c.load == 0 && c.free > 0 && !c.trial && len(c.reserved) == 0
 	if mayQueue && isIdle && of.isBatched(now) && c.owner.mayPrefetch() && !slices.Contains(c.reg.Knows, lease.Remote) {
 		b.queued = c.free * (of.durations.batchDepth(now) - 1)
 	}

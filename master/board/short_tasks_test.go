@@ -165,7 +165,7 @@ func TestBatchExceedsSlotsOnlyOnIdleWorker(t *testing.T) {
 		"competing owners": {func(*capacity) {}, false, 0},
 		"busy":             {func(c *capacity) { c.load, c.free = 1, slots-1 }, true, 0},
 		"on trial":         {func(c *capacity) { c.trial = true }, true, 0},
-		"reserved":         {func(c *capacity) { c.reserved = short() }, true, 0},
+		"reserved":         {func(c *capacity) { c.reserved = []*reservation{{class: short()}} }, true, 0},
 		"manual":           {func(c *capacity) { c.owner.manual = true }, true, 0},
 		"remote":           {func(c *capacity) { c.reg.Knows = []string{lease.Remote} }, true, 0},
 		"lending":          {func(c *capacity) { c.owner.reg.Lent = 1 }, true, 0},

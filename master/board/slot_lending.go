@@ -1,6 +1,11 @@
 package board
 
-import "github.com/mwqueue/mw/internal/policy/placement"
+import (
+	"strings"
+
+	"github.com/mwqueue/mw/internal/policy/placement"
+	"github.com/mwqueue/mw/task"
+)
 
 // A task that waits for other tasks lends its slots; see [task.Registration].Lent. Its process stays in
 // memory, so two rules keep the number of such tasks low:
@@ -15,4 +20,29 @@ func (t *workerTable) anyLending() bool { return t.totals.lending > 0 }
 // acceptsDepth reports whether the worker's loans allow it to take a unit of the class.
 func (c *capacity) acceptsDepth(of *class) bool {
 	return of.depth > 0 || !placement.TakesOnlyChildren(c.reg)
+}
+
+// noteParent records that an unfinished task, or one of its elements, has submitted a child.
+func (t *workerTable) noteParent(parent task.ID) {
+	id, _, _ := strings.Cut(string(parent), ".")
+	seq, ok := task.ParseSeq(id)
+	if !ok || t.parents[seq] || t.units.isFinal(Unit{Task: seq}) {
+		return
+	}
+	t.parents[seq] = true
+	t.unitChanged(Unit{Task: seq})
+	for _, w := range t.rangesOf(seq) {
+		w.changed()
+	}
+}
+
+// fitsBesideParents reports whether a unit of the class would fit if the worker ran only the units with children.
+func (w *worker) fitsBesideParents(of *class) bool {
+	l, now := timeline{worker: w}, w.table.clock.elapsed()
+	for u := range w.occupants {
+		if w.table.parents[u.Task] {
+			l.book(w.table.units.classOf(u), now)
+		}
+	}
+	return w.capacity.acceptsDepth(of) && l.earliest(of, now) == now
 }

@@ -27,6 +27,9 @@ func (b *Board) Answered(q Question, a Answer) {
 	if r == nil {
 		return
 	}
+	if a.Assigned {
+		b.workers.assignmentRead(q, &a)
+	}
 	isLatest := r.question == q.id
 	if isLatest {
 		r.question = 0
@@ -142,6 +145,9 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 	}
 	if a.Spec.HookOf != "" && a.Spec.RetryOf != "" {
 		b.forgetHookFailure(a.Spec.RetryOf)
+	}
+	if a.Spec.Parent != "" {
+		b.workers.noteParent(a.Spec.Parent)
 	}
 	b.units.setSize(u, &a.Spec, a.Bytes)
 	*b.units.name(u) = nameHash(a.Spec.Name)
@@ -309,6 +315,7 @@ func (b *Board) release(u Unit) {
 	b.specs.drop(u)
 	b.keys.forget(u)
 	delete(b.recovery.diedOn, u)
+	delete(b.workers.parents, u.Task)
 	delete(b.directives.holds, u)
 	b.arrayEnded(u)
 	b.releaseManaged(u)

@@ -223,6 +223,7 @@ func (b *Board) AssignmentsListed(name string, names []string, zxid int64) {
 		a, ok := w.assigned[u]
 		if !ok {
 			b.assignmentFound(w, u)
+			a.began, a.imposed = b.clock.elapsed(), b.units.classOf(u).imposedTimeout() // until a read corrects them
 		}
 		if !ok || a.stage != creating {
 			a.stage = listed

@@ -1,11 +1,13 @@
 package board
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/placement"
+	"github.com/mwqueue/mw/internal/record/owners"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -16,13 +18,14 @@ type capacity struct {
 	owner      *worker
 	table      *workerTable // nil if the worker's health is to be ignored
 	reg        *task.Registration
-	trial      bool         // the worker is restricted, but may get one unit as a trial
-	free       int          // free slots
-	prefetch   int          // units that may be assigned in excess of the slots
-	load       int          // occupied slots, including prefetched units
-	left       task.Amounts // unclaimed resources
-	hasSuspect bool         // the worker runs a suspect in isolation
-	reserved   *class       // part of the worker is reserved for a unit of this class; may be nil
+	trial      bool           // the worker is restricted, but may get one unit as a trial
+	free       int            // free slots
+	prefetch   int            // units that may be assigned in excess of the slots
+	load       int            // occupied slots, including prefetched units
+	left       task.Amounts   // unclaimed resources
+	hasSuspect bool           // the worker runs a suspect in isolation
+	reserved   []*reservation // oldest first
+	shared     placement.SharedGPUs
 
 	isOpen       bool      // the worker accepts units and is not paused; otherwise it has no capacity
 	unknownUsage bool      // the spec of one of its assignments has yet to be read
@@ -53,35 +56,29 @@ func (c *capacity) take(of *class) {
 	if slots > 1 {
 		c.prefetch = 0
 	}
-	c.left = c.left.Less(of.demand.Needs)
+	if needs := of.demand.Needs; len(needs) > 0 {
+		c.shared, c.left = c.shared.Take(c.left, needs, c.shared.BestFit(needs[task.MilliGPUs]))
+	}
 }
 
-// hasRoom reports whether a unit of the class fits. Units that need resources are never prefetched,
-// because they would hold the resources while waiting for a slot.
+// hasRoom reports whether a unit of the class fits, and takes nothing that is kept for another unit.
 func (c *capacity) hasRoom(of *class) bool {
-	if !c.acceptsDepth(of) || of.demand.Exclusive && c.load > 0 {
+	if !c.fits(of) || c.owner.isClearing && of.queue.Preemptible {
 		return false
 	}
-	if c.reserved != nil && c.reserved != of && !of.hasLowerUsage(c.reserved) {
-		return c.hasRoomBeside(c.reserved.demand, of.demand)
+	return c.bindingReservation(of) == nil || c.free > 0 && c.mayBackfill(of)
+}
+
+// fits reports whether a unit of the class fits. Units that need resources are never prefetched,
+// because they would hold the resources while waiting for a slot.
+func (c *capacity) fits(of *class) bool {
+	if !c.acceptsDepth(of) || of.demand.Exclusive && c.load > 0 {
+		return false
 	}
 	if len(of.demand.Needs) == 0 {
 		return c.isAvailable()
 	}
 	return placement.Fits(of.demand, c.free, c.left)
-}
-
-// hasRoomBeside reports whether the second demand fits on the worker while capacity for the first,
-// reserved demand is kept free.
-func (c *capacity) hasRoomBeside(reserved, other task.Demand) bool {
-	if reserved.Exclusive || other.Exclusive {
-		return false
-	}
-	slots := reserved.Slots()
-	if !c.left.Covers(reserved.Needs) {
-		slots-- // Reserve one slot less: the task that frees the missing resources will also free a slot.
-	}
-	return other.Slots() <= c.free-slots && c.left.Less(reserved.Needs).Covers(other.Needs)
 }
 
 // hasMoreThan reports whether c exceeds d in any respect, so that a unit that did not fit into d
@@ -97,7 +94,8 @@ func (c *capacity) canRun(of *class) bool { return of.isEligible(c.reg) && c.adm
 func (c *class) isEligible(w *task.Registration) bool {
 	r := c.requirements()
 	return r.MetBy(w) && !placement.WaitsForStore(w, c.requires) &&
-		(c.timeout == 0 || placement.HasTime(w, c.timeout, c.clock.now))
+		(w.Deadline.IsZero() || placement.HasTime(w, c.timeLimit(), c.clock.now)) &&
+		(c.imposedTimeout() == 0 || slices.Contains(w.Knows, owners.PolicyCapability))
 }
 
 func (c *class) requirements() placement.Requirements {
@@ -125,7 +123,7 @@ func (t *workerTable) capacityOf(w *worker) capacity {
 		return c
 	}
 	u := t.usageOf(w)
-	c.isOpen, c.computedAt = true, t.clock.now
+	c.isOpen, c.computedAt, c.shared = true, t.clock.now, u.Shared
 	c.trial, c.load, c.left, c.hasSuspect = w.health.Trial, u.Slots, u.Left, t.hasSuspect(w)
 	if c.hasSuspect || w.name == t.emptying || u.incomplete {
 		return c
@@ -209,14 +207,29 @@ func (t *workerTable) sumUsage(w *worker) usage {
 			}
 		}
 	}
-	slices.SortFunc(withGPUShares, Unit.compare) // the GPUs that are left depend on the order
+	slices.SortFunc(withGPUShares, func(u, v Unit) int { // shares that have a GPU come first
+		return cmp.Or(cmp.Compare(w.assigned[v].gpu, w.assigned[u].gpu), u.compare(v))
+	})
 	for _, unit := range withGPUShares {
-		u.AddNeeds(t.units.classOf(unit).demand)
+		if a := w.assigned[unit]; a.gpu == 0 && allRead {
+			a.gpu = 1 + u.Shared.BestFit(t.units.classOf(unit).demand.Needs[task.MilliGPUs])
+			w.assigned[unit] = a
+		}
+		w.addNeeds(&u.Usage, unit)
 	}
 	if allRead {
 		w.usage = new(u)
 	}
 	return u
+}
+
+// addNeeds adds the demand of one of the worker's units. A GPU share stays on its GPU when other shares end.
+func (w *worker) addNeeds(to *placement.Usage, u Unit) {
+	if d, gpu := w.table.units.classOf(u).demand, w.assigned[u].gpu; gpu > 0 {
+		to.AddNeedsOn(d, gpu-1)
+	} else {
+		to.AddNeeds(d)
+	}
 }
 
 // Prefetching assigns units in excess of a worker's slots, so that a slot does not sit idle for a round

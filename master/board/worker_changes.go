@@ -49,6 +49,7 @@ func (t *workerTable) drain(l workerList) iter.Seq[*worker] {
 
 // changed makes the next round recompute everything that is derived from the worker's state.
 func (w *worker) changed() {
+	w.bookings, w.noBackfill = nil, nil
 	w.enqueue(toRefresh)
 	w.enqueue(toVerify)
 }
@@ -87,9 +88,9 @@ func (t *workerTable) dropChanges() {
 // resetIndexes discards all derived state, and marks all workers as changed.
 func (t *workerTable) resetIndexes() {
 	t.dropChanges()
-	t.totals, t.timers, t.reserved, t.health = totals{}, [timerKinds]workerTimers{{kind: wakingTimer}, {kind: silentTimer}}, nil, workerHealth{census: t.health.census}
+	t.totals, t.timers, t.health = totals{}, [timerKinds]workerTimers{{kind: wakingTimer}, {kind: silentTimer}}, workerHealth{census: t.health.census}
 	for _, w := range t.byName {
-		w.capacity, w.counted, w.timers, w.standing, w.lastReserved = w.closedCapacity(), totals{}, [timerKinds]workerTimer{}, standing{}, nil
+		w.capacity, w.counted, w.timers, w.standing, w.isClearing = w.closedCapacity(), totals{}, [timerKinds]workerTimer{}, standing{}, false
 	}
 	t.rebuildPools()
 }
@@ -133,6 +134,9 @@ func (t *workerTable) refreshWorker(w *worker) {
 	w.capacity = t.capacityOf(w)
 	c := &w.capacity
 	c.reserved = before.reserved
+	for _, r := range c.reserved {
+		r.isStale = true
+	}
 	w.isNewcomer = c.isOpen && (w.isNewcomer || !before.isOpen)
 	if w.isNewcomer || c.isAvailable() && c.hasMoreThan(&before) {
 		w.enqueue(toUnblock)

@@ -107,7 +107,8 @@ func (s *selectors) match(r *task.Registration) (labels map[string]string, const
 type poolTable struct {
 	all        []*pool // in order of creation
 	byKey      map[string]*pool
-	empty      int // pools without members
+	empty      int    // pools without members
+	version    uint64 // changes with the members of any pool
 	selected   selectors
 	dimensions resourceDimensions
 }
@@ -151,6 +152,7 @@ func (t *poolTable) move(w *worker, to *pool) {
 			t.empty--
 		}
 	}
+	t.version += uint64(count(w.pool != to))
 	w.pool = to
 }
 
@@ -276,7 +278,7 @@ func (t *workerTable) updatePools() {
 
 // rebuildPools discards all pools. The next refresh adds the workers to new pools.
 func (t *workerTable) rebuildPools() {
-	t.pools, t.classes.selecting = poolTable{selected: t.classes.selectors()}, nil
+	t.pools, t.classes.selecting = poolTable{selected: t.classes.selectors(), version: t.pools.version}, nil
 	for _, c := range t.classes.all {
 		c.pools = classPools{}
 	}

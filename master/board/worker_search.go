@@ -21,8 +21,8 @@ func (t *workerTable) searchFor(of *class) search {
 	if len(of.demand.Needs) > 0 {
 		s.free = of.demand.Slots()
 	}
-	if of.timeout > 0 {
-		s.need[timeDimension] = t.clock.now.Add(of.timeout).UnixMilli()
+	if limit := of.timeLimit(); limit > 0 {
+		s.need[timeDimension] = t.clock.now.Add(limit).UnixMilli()
 	}
 	return s
 }
@@ -119,7 +119,6 @@ func (t *workerTable) anyCanRun(of *class) bool {
 }
 
 // sampleSize is the number of workers that are compared to find the one that is closest to being free.
-// Such a choice is a guess anyway, because the run times of the workers' tasks are unknown.
 const sampleSize = 64
 
 // sample returns the open workers that match the predicate, sorted by name. If more than n match, it returns

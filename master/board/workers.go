@@ -72,15 +72,17 @@ type worker struct {
 	lostTrials   []Unit // its keys in workerHealth.lostTrials, oldest first
 
 	// These fields are derived from the others; see worker_changes.go.
-	capacity     capacity
-	counted      totals // its part of workerTable.totals
-	pool         *pool  // nil if it accepts no units
-	hasPool      bool   // the pool field matches the registration
-	node         capacityNode
-	isNewcomer   bool   // it may be eligible for classes that had no eligible worker
-	lastReserved *class // capacity.reserved in the previous round
-	queued       [workerLists]bool
-	timers       [timerKinds]workerTimer
+	capacity   capacity
+	counted    totals // its part of workerTable.totals
+	pool       *pool  // nil if it accepts no units
+	hasPool    bool   // the pool field matches the registration
+	node       capacityNode
+	isNewcomer bool            // it may be eligible for classes that had no eligible worker
+	isClearing bool            // it takes no preemptible units, because a preemption makes room on it
+	noBackfill map[*class]bool // the classes that its reservations have rejected; see [worker.planChanged]
+	bookings   []booking       // of its units; nil if they must be recomputed
+	queued     [workerLists]bool
+	timers     [timerKinds]workerTimer
 
 	suspect         Unit      // the suspect that it runs
 	suspectSince    time.Time // when the worker stopped taking other units because of a suspect; zero if it has no suspect
@@ -162,6 +164,7 @@ type workerTable struct {
 	holders    holderIndex                // the inverse of worker.assigned
 	sharers    holderIndex                // the inverse of worker.shares
 	ranges     map[task.Seq]map[Unit]bool // the ranges in the holders field, by array
+	parents    map[task.Seq]bool          // the unfinished tasks that have submitted a child
 	manual     indexedSet[*worker]
 	withOrders indexedSet[*worker] // includes all workers that have an endOrder
 	alive      int
@@ -173,10 +176,9 @@ type workerTable struct {
 	pools          poolTable
 	totals         totals
 	health         workerHealth
-	emptying       string    // quarantine.emptying at the last refresh
-	reserved       []*worker // the workers whose capacity.reserved was set in the latest round
-	hasOldDemands  bool      // see workerTable.demandsChanged
-	mustUnblockAll bool      // the pools have been rebuilt, and have lost their waiters
+	emptying       string // quarantine.emptying at the last refresh
+	hasOldDemands  bool   // see workerTable.demandsChanged
+	mustUnblockAll bool   // the pools have been rebuilt, and have lost their waiters
 
 	workersZxid, assignZxid int64 // zxids of the latest listings of /workers and /assign
 }
@@ -185,7 +187,8 @@ func newWorkerTable(c *clock, events *eventLog, units *unitTable, classes *class
 	return workerTable{
 		clock: c, events: events, units: units, classes: classes,
 		byName: make(map[string]*worker), holders: make(holderIndex), sharers: make(holderIndex), ranges: make(map[task.Seq]map[Unit]bool),
-		timers: [timerKinds]workerTimers{{kind: wakingTimer}, {kind: silentTimer}},
+		parents: make(map[task.Seq]bool),
+		timers:  [timerKinds]workerTimers{{kind: wakingTimer}, {kind: silentTimer}},
 	}
 }
 
@@ -241,7 +244,8 @@ func (t *workerTable) countAssigned(w *worker, u Unit, r *record, n int) {
 	c := t.classes.of(r)
 	c.assigned += n
 	c.queue.add(n, t.clock.elapsed())
-	c.usage.add(n, c.totalSlots())
+	c.usage.add(n, c.footprint)
+	c.lastActive = t.clock.elapsed()
 }
 
 // recountAssigned recomputes the number of assigned units of every class, queue and owner.
@@ -256,7 +260,7 @@ func (t *workerTable) recountAssigned() {
 			c := t.units.classOf(u)
 			c.assigned++
 			c.queue.addExisting(1, t.clock.elapsed())
-			c.usage.addExisting(1, c.totalSlots())
+			c.usage.addExisting(1, c.footprint)
 		}
 	}
 }

@@ -239,6 +239,7 @@ func (w *Worker) load(ctx context.Context, j *job) error {
 			j.expires = j.spec.Expires(stat.Ctime)
 		}
 	}
+	j.spec.Timeout = placement.TimeoutOf(&j.assigned, j.spec.Timeout)
 	if j.attempt == 0 && j.elements == nil { // The assignment was created by hand.
 		names, _, err := w.s.Children(ctx, task.Path(j.task))
 		if err != nil && !errors.Is(err, coordinator.ErrNoNode) {

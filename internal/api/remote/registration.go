@@ -21,6 +21,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/record/keylimit"
 	"github.com/mwqueue/mw/internal/record/lease"
+	"github.com/mwqueue/mw/internal/record/owners"
 	"github.com/mwqueue/mw/internal/record/payloadlist"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/seal"
@@ -31,7 +32,7 @@ import (
 
 // capabilities lists what remote workers support. The master assigns them no task that requires more.
 var capabilities = append(option.HandlerCapabilities(), "requires", "held_with", "pacing", keylimit.Capability, task.WordDrain,
-	task.WordWorkflow, task.WordAfterRetries, blobstore.Capability, lease.Remote, payloadlist.Capability)
+	task.WordWorkflow, task.WordAfterRetries, blobstore.Capability, lease.Remote, payloadlist.Capability, owners.PolicyCapability)
 
 const (
 	maxSlots          = 10_000

@@ -798,14 +798,18 @@ export interface DashboardMetrics {
 
 export interface DashboardQueueActivity {
   "assigned": number;
+  "default_timeout"?: string | number;
   "done": number;
   "effective_weight": number;
   "failed": number;
+  "half_life"?: string | number;
+  "max_timeout"?: string | number;
   "max_waiting"?: number;
   "max_waiting_bytes"?: number;
   "most"?: number;
   "name": string;
   "paused"?: boolean;
+  "preemptible"?: boolean;
   "state": "open" | "paused";
   "waiting": number;
   "weight"?: number;
@@ -1017,6 +1021,7 @@ export interface OpsDetails {
   "elements_running"?: number;
   "ended"?: string;
   "exit"?: number;
+  "expected_start"?: string;
   "group": "waiting" | "active" | "done" | "failed" | "closed" | "retried";
   "hook"?: string;
   "hook_details"?: OpsDetails;
@@ -1117,6 +1122,7 @@ export interface OpsElementResult {
 export interface OpsExplanation {
   "ahead"?: Array<string>;
   "before"?: number;
+  "expected_start"?: string;
   "id": string;
   "phase": "done" | "failed" | "timed_out" | "cancelled" | "dead" | "lost" | "expired" | "skipped" | "waiting" | "held" | "assigned" | "cancelling" | "unreadable" | "deleted" | "running";
   "reasons"?: Array<OpsReason>;
@@ -1191,22 +1197,30 @@ export interface OpsOwnerRemoval {
 
 export interface OpsQueueInfo {
   "assigned": number;
+  "default_timeout"?: string | number;
   "effective_weight": number;
+  "half_life"?: string | number;
+  "max_timeout"?: string | number;
   "max_waiting"?: number;
   "max_waiting_bytes"?: number;
   "most"?: number;
   "name": string;
   "paused"?: boolean;
+  "preemptible"?: boolean;
   "state": "open" | "paused";
   "waiting": number;
   "weight"?: number;
 }
 
 export interface OpsQueueUpdate {
+  "default_timeout"?: string | number;
+  "half_life"?: string | number;
   "limit"?: number;
+  "max_timeout"?: string | number;
   "max_waiting"?: number;
   "max_waiting_bytes"?: number;
   "paused"?: boolean;
+  "preemptible"?: boolean;
   "weight"?: number;
 }
 
@@ -1446,6 +1460,7 @@ export interface OutboxStatus {
 export interface OwnersLimits {
   "max_running"?: number;
   "max_waiting"?: number;
+  "quota"?: Record<string, number>;
 }
 
 export interface OwnersState {
@@ -1453,6 +1468,7 @@ export interface OwnersState {
   "max_running": number;
   "max_waiting": number;
   "name": string;
+  "quota"?: Record<string, number>;
   "usage": number;
   "waiting": number;
 }

@@ -1,6 +1,10 @@
 package placement
 
-import "github.com/mwqueue/mw/task"
+import (
+	"time"
+
+	"github.com/mwqueue/mw/task"
+)
 
 // A Cause is the scheduler's reason for not assigning a task. Masters send these values to clients.
 type Cause string
@@ -12,6 +16,8 @@ const (
 	QueuePaused  Cause = "queue-paused"
 	QueueLimit   Cause = "queue-limit"
 	OwnerLimit   Cause = "owner-limit"
+	OwnerQuota   Cause = "owner-quota"
+	QueueTimeout Cause = "queue-timeout"
 	ClusterLimit Cause = "cluster-limit"
 	NoWorker     Cause = "no-worker"
 	NoCapacity   Cause = "no-capacity"
@@ -24,4 +30,15 @@ type Report struct {
 
 	// Causes is empty if the scheduler has not rejected the task, or if the master is older than 1.2.
 	Causes []Cause `json:"causes,omitempty"`
+
+	Start time.Time `json:"start,omitzero"`  // the predicted start, if the time limits allow a prediction
+	Quota *Quota    `json:"quota,omitempty"` // set if the causes include OwnerQuota
+}
+
+// A Quota describes the resource of an owner's quota that a task is waiting for.
+type Quota struct {
+	Resource string `json:"resource"`
+	Limit    int64  `json:"limit"`
+	Used     int64  `json:"used"`
+	Needed   int64  `json:"needed"`
 }

@@ -46,6 +46,7 @@ type Usage struct {
 	Left      task.Amounts // unclaimed resources; read-only, because it may alias the worker's Offers map
 	MultiSlot bool         // at least one task occupies several slots
 	Exclusive bool         // an exclusive task occupies all slots
+	Shared    SharedGPUs
 }
 
 // NewUsage returns the usage of a worker with n assigned tasks, counting one slot for each.
@@ -64,12 +65,15 @@ func TakesOnlyChildren(w *task.Registration) bool {
 }
 
 // AddNeeds accounts for the resources of an assigned task, and for its slots beyond the first.
-func (u *Usage) AddNeeds(d task.Demand) {
+func (u *Usage) AddNeeds(d task.Demand) { u.AddNeedsOn(d, u.Shared.BestFit(d.Needs[task.MilliGPUs])) }
+
+// AddNeedsOn is like AddNeeds, but puts a GPU share on the given entry of u.Shared.
+func (u *Usage) AddNeedsOn(d task.Demand, gpu int) {
 	if len(d.Needs) > 0 {
 		u.Slots += d.Slots() - 1
 		u.MultiSlot = u.MultiSlot || d.Slots() > 1 || d.Exclusive
 		u.Exclusive = u.Exclusive || d.Exclusive
-		u.Left = u.Left.Less(d.Needs)
+		u.Shared, u.Left = u.Shared.Take(u.Left, d.Needs, gpu)
 	}
 }
 

@@ -4,6 +4,7 @@ package owners
 import (
 	"cmp"
 	"encoding/json"
+	"maps"
 )
 
 const (
@@ -16,6 +17,10 @@ const (
 	// Capability is the capability of masters to enforce [Limits]. No task requires it.
 	Capability = "owners"
 
+	// PolicyCapability is the capability of masters to enforce quotas and the time limits, half-life and
+	// preemption of queues, and of workers to apply a queue's time limit. No task requires it.
+	PolicyCapability = "queue_policy"
+
 	// MaxSettings is the maximum number of children of [Path].
 	MaxSettings = 1000
 )
@@ -25,7 +30,13 @@ const (
 type Limits struct {
 	MaxRunning *int `json:"max_running,omitempty"` // The limit on running tasks, or 0 for none.
 	MaxWaiting *int `json:"max_waiting,omitempty"` // The limit on waiting tasks, or 0 for none.
+
+	// The most of each resource that the running tasks may need together, or 0 for no limit. Other resources stay unchanged.
+	Quota map[string]int64 `json:"quota,omitempty"`
 }
+
+// IsZero reports whether no limit is set.
+func (l Limits) IsZero() bool { return l.MaxRunning == nil && l.MaxWaiting == nil && len(l.Quota) == 0 }
 
 // Parse parses the data of an owner's znode. A malformed or negative field is left nil.
 func Parse(data []byte) Limits {
@@ -37,7 +48,11 @@ func Parse(data []byte) Limits {
 		}
 		return n
 	}
-	return Limits{MaxRunning: number("max_running"), MaxWaiting: number("max_waiting")}
+	l := Limits{MaxRunning: number("max_running"), MaxWaiting: number("max_waiting")}
+	if json.Unmarshal(fields["quota"], &l.Quota) != nil {
+		l.Quota = nil
+	}
+	return l
 }
 
 // Update encodes the fields of l that are set, and preserves all other fields of the old data.
@@ -46,6 +61,7 @@ func (l Limits) Update(old []byte) []byte {
 	if json.Unmarshal(old, &fields) != nil || fields == nil {
 		fields = make(map[string]json.RawMessage)
 	}
+	l.Quota = merged(Parse(old).Quota, l.Quota)
 	data, _ := json.Marshal(l) // none of these calls can fail
 	_ = json.Unmarshal(data, &fields)
 	data, _ = json.Marshal(fields)
@@ -55,6 +71,22 @@ func (l Limits) Update(old []byte) []byte {
 // Effective returns the limits that apply, given the default limits. 0 means no limit.
 func (l Limits) Effective(defaults Limits) (running, waiting int) {
 	return valueOf(cmp.Or(l.MaxRunning, defaults.MaxRunning)), valueOf(cmp.Or(l.MaxWaiting, defaults.MaxWaiting))
+}
+
+// EffectiveQuota returns the resources that have a limit, given the default limits. It is nil if there are none.
+func (l Limits) EffectiveQuota(defaults Limits) map[string]int64 {
+	quota := merged(defaults.Quota, l.Quota)
+	if maps.DeleteFunc(quota, func(_ string, n int64) bool { return n <= 0 }); len(quota) == 0 {
+		return nil
+	}
+	return quota
+}
+
+func merged(base, overrides map[string]int64) map[string]int64 {
+	all := make(map[string]int64)
+	maps.Copy(all, base)
+	maps.Copy(all, overrides)
+	return all
 }
 
 func valueOf(n *int) int {
@@ -71,7 +103,9 @@ type State struct {
 	MaxRunning int `json:"max_running"` // The effective limit on running tasks, or 0 for none.
 	MaxWaiting int `json:"max_waiting"` // The effective limit on waiting tasks, or 0 for none.
 
+	Quota map[string]int64 `json:"quota,omitempty"` // The effective limits on the resources of running tasks.
+
 	Waiting  int     `json:"waiting"`  // The number of the owner's waiting tasks.
 	Assigned int     `json:"assigned"` // The number of the owner's tasks on workers.
-	Usage    float64 `json:"usage"`    // The moving average of the slots that the owner occupies.
+	Usage    float64 `json:"usage"`    // The moving average of the owner's dominant resource share, expressed in slots.
 }

@@ -3,6 +3,7 @@ package signals
 import (
 	"encoding/json"
 	"slices"
+	"strings"
 )
 
 // MaxRequests is the number of requests that one worker's record can hold.
@@ -29,6 +30,12 @@ type Answer struct {
 	Commands int    `json:"commands"` // the number of commands that the action reached
 	Error    string `json:"error,omitempty"`
 }
+
+// PreemptionPrefix starts the ID of a requeue by which the master makes room for another task.
+const PreemptionPrefix = "preempt-"
+
+// IsPreemption reports whether the request is a preemption by the master.
+func (r Request) IsPreemption() bool { return r.Requeue && strings.HasPrefix(r.ID, PreemptionPrefix) }
 
 // Covers reports whether the request applies to the element at the given position.
 func (r Request) Covers(position int) bool {

@@ -801,14 +801,18 @@ DashboardMetrics = TypedDict("DashboardMetrics", {
 
 DashboardQueueActivity = TypedDict("DashboardQueueActivity", {
     "assigned": 'int',
+    "default_timeout": NotRequired['str | float'],
     "done": 'int',
     "effective_weight": 'int',
     "failed": 'int',
+    "half_life": NotRequired['str | float'],
+    "max_timeout": NotRequired['str | float'],
     "max_waiting": NotRequired['int'],
     "max_waiting_bytes": NotRequired['int'],
     "most": NotRequired['int'],
     "name": 'str',
     "paused": NotRequired['bool'],
+    "preemptible": NotRequired['bool'],
     "state": 'Literal["open", "paused"]',
     "waiting": 'int',
     "weight": NotRequired['int'],
@@ -1020,6 +1024,7 @@ OpsDetails = TypedDict("OpsDetails", {
     "elements_running": NotRequired['int'],
     "ended": NotRequired['str'],
     "exit": NotRequired['int'],
+    "expected_start": NotRequired['str'],
     "group": 'Literal["waiting", "active", "done", "failed", "closed", "retried"]',
     "hook": NotRequired['str'],
     "hook_details": NotRequired['OpsDetails'],
@@ -1120,6 +1125,7 @@ OpsElementResult = TypedDict("OpsElementResult", {
 OpsExplanation = TypedDict("OpsExplanation", {
     "ahead": NotRequired['list[str]'],
     "before": NotRequired['int'],
+    "expected_start": NotRequired['str'],
     "id": 'str',
     "phase": 'Literal["done", "failed", "timed_out", "cancelled", "dead", "lost", "expired", "skipped", "waiting", "held", "assigned", "cancelling", "unreadable", "deleted", "running"]',
     "reasons": NotRequired['list[OpsReason]'],
@@ -1194,22 +1200,30 @@ OpsOwnerRemoval = TypedDict("OpsOwnerRemoval", {
 
 OpsQueueInfo = TypedDict("OpsQueueInfo", {
     "assigned": 'int',
+    "default_timeout": NotRequired['str | float'],
     "effective_weight": 'int',
+    "half_life": NotRequired['str | float'],
+    "max_timeout": NotRequired['str | float'],
     "max_waiting": NotRequired['int'],
     "max_waiting_bytes": NotRequired['int'],
     "most": NotRequired['int'],
     "name": 'str',
     "paused": NotRequired['bool'],
+    "preemptible": NotRequired['bool'],
     "state": 'Literal["open", "paused"]',
     "waiting": 'int',
     "weight": NotRequired['int'],
 })
 
 OpsQueueUpdate = TypedDict("OpsQueueUpdate", {
+    "default_timeout": NotRequired['str | float'],
+    "half_life": NotRequired['str | float'],
     "limit": NotRequired['int'],
+    "max_timeout": NotRequired['str | float'],
     "max_waiting": NotRequired['int'],
     "max_waiting_bytes": NotRequired['int'],
     "paused": NotRequired['bool'],
+    "preemptible": NotRequired['bool'],
     "weight": NotRequired['int'],
 })
 
@@ -1449,6 +1463,7 @@ OutboxStatus = TypedDict("OutboxStatus", {
 OwnersLimits = TypedDict("OwnersLimits", {
     "max_running": NotRequired['int'],
     "max_waiting": NotRequired['int'],
+    "quota": NotRequired['dict[str, int]'],
 })
 
 OwnersState = TypedDict("OwnersState", {
@@ -1456,6 +1471,7 @@ OwnersState = TypedDict("OwnersState", {
     "max_running": 'int',
     "max_waiting": 'int',
     "name": 'str',
+    "quota": NotRequired['dict[str, int]'],
     "usage": 'float',
     "waiting": 'int',
 })

@@ -3,12 +3,15 @@ package clustercmd
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/record/owners"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -27,14 +30,15 @@ func OwnerCommand() *cli.Command {
 the owner with the least recent usage (fair share).
 
 An owner's limits apply to all queues together. The row * holds the default
-limits. USAGE is the average number of slots that the owner has occupied in
-about the last five minutes. If no master is reachable, the counts are shown as
-question marks.
+limits. USAGE is the owner's recent average share of slots, memory or GPUs,
+whichever is largest, expressed in slots. If no master is reachable, the counts
+are shown as question marks.
 
 Examples:
    mw owner
    mw owner set --default --max-running 50 --max-waiting 100000
    mw owner set ci --max-running 0
+   mw owner set alice --quota gpus=8,mem=512G
    mw owner reset ci`,
 		Flags: cmdline.GlobalFlags(),
 		Subcommands: []*cli.Command{
@@ -51,6 +55,7 @@ Examples:
 					defaultFlag(),
 					&cli.IntFlag{Name: "max-running", Usage: "run at most `N` tasks or array elements at a time; 0 means no limit", DefaultText: "unchanged"},
 					&cli.IntFlag{Name: "max-waiting", Usage: "reject submits beyond `N` waiting tasks; 0 means no limit", DefaultText: "unchanged"},
+					&cli.StringSliceFlag{Name: "quota", Usage: "limit a resource of the running tasks to `NAME=N`, such as gpus=8; 0 means no limit; repeatable"},
 				}, cmdline.GlobalFlags()...),
 				Action: setOwnerLimits,
 			},
@@ -88,10 +93,33 @@ func setOwnerLimits(c *cli.Context) error {
 			*flag.limit = &n
 		}
 	}
-	if l == (owners.Limits{}) {
-		return cmdline.Usagef(c, "set needs --max-running or --max-waiting")
+	var err error
+	if l.Quota, err = parseQuota(c.StringSlice("quota")); err != nil {
+		return cmdline.Usagef(c, "--%v", err)
+	}
+	if l.IsZero() {
+		return cmdline.Usagef(c, "set needs --max-running or --max-waiting, or a --quota")
 	}
 	return changeOwner(c, l)
+}
+
+// parseQuota parses comma-separated lists of NAME=N.
+func parseQuota(lists []string) (map[string]int64, error) {
+	quota := make(map[string]int64)
+	for _, list := range lists {
+		for entry := range strings.SplitSeq(list, ",") {
+			name, text, ok := strings.Cut(entry, "=")
+			if !ok {
+				return nil, fmt.Errorf("quota: got %.40q, want NAME=N, such as gpus=8", entry)
+			}
+			n, err := option.ParseAmount(name, text)
+			if err != nil && text != "0" {
+				return nil, fmt.Errorf("quota: %w", err)
+			}
+			quota[name] = n
+		}
+	}
+	return quota, ops.CheckQuota(quota)
 }
 
 // changeOwner stores the limits of the owner that the command line names, and lists all owners.
@@ -158,9 +186,13 @@ func printOwners(c *cli.Context, client ops.Queue) error {
 		}
 		return strconv.Itoa(n)
 	}
+	header := []string{"OWNER", "WAITING", "ASSIGNED", "USAGE", "MAX-RUNNING", "MAX-WAITING"}
+	if slices.ContainsFunc(all, func(o owners.State) bool { return len(o.Quota) > 0 }) {
+		header = append(header, "QUOTA")
+	}
 	return cmdline.Listing[owners.State]{
 		Rows:   all,
-		Header: []string{"OWNER", "WAITING", "ASSIGNED", "USAGE", "MAX-RUNNING", "MAX-WAITING"},
+		Header: header,
 		Cells: func(o owners.State) []string {
 			waiting, assigned, usage := "?", "?", "?"
 			if o.Name == owners.Default {
@@ -168,7 +200,8 @@ func printOwners(c *cli.Context, client ops.Queue) error {
 			} else if counted {
 				waiting, assigned, usage = strconv.Itoa(o.Waiting), strconv.Itoa(o.Assigned), strconv.FormatFloat(o.Usage, 'f', 1, 64)
 			}
-			return []string{o.Name, waiting, assigned, usage, limit(o.MaxRunning), limit(o.MaxWaiting)}
+			quota := cmp.Or(task.Amounts(o.Quota).String(), "none")
+			return []string{o.Name, waiting, assigned, usage, limit(o.MaxRunning), limit(o.MaxWaiting), quota}[:len(header)]
 		},
 		ID: func(o owners.State) string { return o.Name },
 		JSON: func(o owners.State) any {

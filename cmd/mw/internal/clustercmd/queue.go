@@ -1,9 +1,12 @@
 package clustercmd
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
+	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
@@ -31,6 +34,10 @@ effect almost immediately.
 --max-waiting and --max-waiting-bytes limit the queue's waiting tasks. A submit
 that would exceed them exits 73. The list then has a MAX WAITING column.
 
+A task without a timeout gets --default-timeout, or else --max-timeout. A task
+with a longer timeout than the maximum waits. The commands of a --preemptible
+queue are stopped and requeued when a task of another queue needs their room.
+
 ASSIGNED is the number of tasks on workers. The master supplies the counts; if
 no master is reachable, the columns show a question mark.
 
@@ -55,6 +62,10 @@ Examples:
 					&cli.IntFlag{Name: "limit", Usage: "run at most `N` of the queue's tasks concurrently across all workers; 0 means no limit", DefaultText: "0"},
 					&cli.Int64Flag{Name: "max-waiting", Usage: "reject submits while `N` of the queue's tasks are waiting; 0 means no limit", DefaultText: "0"},
 					&cli.StringFlag{Name: "max-waiting-bytes", Usage: "reject submits while the queue's waiting tasks take `SIZE`, such as 100M; 0 means no limit", DefaultText: "0"},
+					&cli.StringFlag{Name: "default-timeout", Usage: "stop tasks without their own timeout after `D`; 0 means the maximum", DefaultText: "0"},
+					&cli.StringFlag{Name: "max-timeout", Usage: "do not start tasks with a timeout above `D`; 0 means no limit", DefaultText: "0"},
+					&cli.StringFlag{Name: "half-life", Usage: "halve the owners' past usage every `D`, such as 7d; 0 means about 3.5 minutes", DefaultText: "0"},
+					&cli.BoolFlag{Name: "preemptible", Usage: "requeue running commands for the tasks of other queues; undo with --preemptible=false"},
 				}, cmdline.GlobalFlags()...),
 				Action: setQueue,
 			},
@@ -94,8 +105,23 @@ func setQueue(c *cli.Context) error {
 		}
 		u.MaxWaitingBytes = &size
 	}
+	for _, flag := range []struct {
+		name  string
+		value **task.Duration
+	}{{"default-timeout", &u.DefaultTimeout}, {"max-timeout", &u.MaxTimeout}, {"half-life", &u.HalfLife}} {
+		if c.IsSet(flag.name) {
+			d, err := cmdline.ParseDuration(c.String(flag.name))
+			if err != nil {
+				return cmdline.Usagef(c, "--%s: got %.40q, want a duration such as 30m, 12h or 7d", flag.name, c.String(flag.name))
+			}
+			*flag.value = new(task.Duration(d))
+		}
+	}
+	if c.IsSet("preemptible") {
+		u.Preemptible = new(c.Bool("preemptible"))
+	}
 	if u == (ops.QueueUpdate{}) {
-		return cmdline.Usagef(c, "nothing to set: give --weight, --limit, --max-waiting or --max-waiting-bytes")
+		return cmdline.Usagef(c, "nothing to set: give --weight, --limit, --max-waiting or another setting")
 	}
 	if err := u.Validate(); err != nil {
 		// The error text starts with the setting's name, so "--" turns it into the flag's name.
@@ -163,6 +189,7 @@ func printQueues(c *cli.Context, client ops.Queue) error {
 	rows := make([]queueJSON, len(queues))
 	for i, q := range queues {
 		rows[i] = queueJSON{Name: q.Name, state: q.State, Paused: q.Paused, Weight: q.EffectiveWeight, Limit: q.Most, MaxWaiting: q.MaxWaiting, MaxWaitingBytes: q.MaxWaitingBytes}
+		rows[i].queuePolicy = queuePolicy{q.DefaultTimeout, q.MaxTimeout, q.HalfLife, q.Preemptible}
 		if counted {
 			rows[i].Assigned, rows[i].Waiting = &q.Assigned, &q.Waiting
 		}
@@ -171,7 +198,9 @@ func printQueues(c *cli.Context, client ops.Queue) error {
 		noteUncounted()
 	}
 	header := []string{"QUEUE", "STATE", "WEIGHT", "LIMIT", "ASSIGNED", "WAITING"}
-	if slices.ContainsFunc(rows, func(q queueJSON) bool { return q.MaxWaiting > 0 || q.MaxWaitingBytes > 0 }) {
+	if slices.ContainsFunc(rows, func(q queueJSON) bool { return q.queuePolicy != queuePolicy{} }) {
+		header = append(header, "MAX WAITING", "POLICY")
+	} else if slices.ContainsFunc(rows, func(q queueJSON) bool { return q.MaxWaiting > 0 || q.MaxWaitingBytes > 0 }) {
 		header = append(header, "MAX WAITING")
 	}
 	return cmdline.Listing[queueJSON]{
@@ -185,7 +214,7 @@ func printQueues(c *cli.Context, client ops.Queue) error {
 			if counted {
 				assigned, waiting = strconv.Itoa(*q.Assigned), strconv.Itoa(*q.Waiting)
 			}
-			return []string{q.Name, q.state, strconv.Itoa(q.Weight), limit, assigned, waiting, q.waitingLimits()}[:len(header)]
+			return []string{q.Name, q.state, strconv.Itoa(q.Weight), limit, assigned, waiting, q.waitingLimits(), q.flags()}[:len(header)]
 		},
 		ID:   func(q queueJSON) string { return q.Name },
 		JSON: func(q queueJSON) any { return q },
@@ -204,7 +233,33 @@ type queueJSON struct {
 	MaxWaiting      int64 `json:"max_waiting,omitempty"`
 	MaxWaitingBytes int64 `json:"max_waiting_bytes,omitempty"`
 
+	queuePolicy
+
 	state string
+}
+
+type queuePolicy struct {
+	DefaultTimeout task.Duration `json:"default_timeout,omitzero"`
+	MaxTimeout     task.Duration `json:"max_timeout,omitzero"`
+	HalfLife       task.Duration `json:"half_life,omitzero"`
+	Preemptible    bool          `json:"preemptible,omitempty"`
+}
+
+// flags formats the settings under the names of their flags.
+func (p queuePolicy) flags() string {
+	var parts []string
+	add := func(name string, d task.Duration) {
+		if d > 0 {
+			parts = append(parts, name+"="+cmdline.DurationArg(time.Duration(d)))
+		}
+	}
+	add("default-timeout", p.DefaultTimeout)
+	add("max-timeout", p.MaxTimeout)
+	add("half-life", p.HalfLife)
+	if p.Preemptible {
+		parts = append(parts, "preemptible")
+	}
+	return cmp.Or(strings.Join(parts, " "), "none")
 }
 
 // waitingLimits formats the queue's limits on waiting tasks.

@@ -80,6 +80,9 @@ func (r *jobReader) read() (jobs []slurm.Job, err error) {
 		return nil, err
 	}
 	jobs = slices.DeleteFunc(slices.Concat(rows...), func(j slurm.Job) bool { return !r.filter.Matches(j) })
+	if err := r.addPartitions(jobs); err != nil {
+		return nil, err
+	}
 	return jobs, r.addBlockers(jobs)
 }
 

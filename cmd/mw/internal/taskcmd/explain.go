@@ -63,11 +63,13 @@ type explanation struct {
 	Before  *int            `json:"before,omitempty"` // number of tasks ahead in the queue; nil if unknown
 	Next    []task.ID       `json:"next,omitempty"`   // IDs of the first few tasks ahead
 	Workers []ops.WorkerFit `json:"workers,omitempty"`
+
+	ExpectedStart time.Time `json:"expected_start,omitzero"`
 }
 
 // explain formats the reasons of e.
 func explain(e ops.Explanation, now time.Time) explanation {
-	out := explanation{ID: string(e.ID), State: e.Phase, Before: e.Before, Next: e.Ahead, Workers: e.Workers}
+	out := explanation{ID: string(e.ID), State: e.Phase, Before: e.Before, Next: e.Ahead, Workers: e.Workers, ExpectedStart: e.ExpectedStart}
 	for _, r := range e.Reasons {
 		out.Reasons = append(out.Reasons, view.ReasonText(r, now))
 	}
@@ -101,6 +103,9 @@ func (e explanation) print(w io.Writer) error {
 	}
 	if e.Before != nil {
 		fmt.Fprintf(tw, "position\t%s\n", aheadText(*e.Before, e.Next))
+	}
+	if !e.ExpectedStart.IsZero() {
+		fmt.Fprintf(tw, "start\texpected at %s, if the tasks before it run until their time limits\n", e.ExpectedStart.Local().Format(time.DateTime))
 	}
 	if len(e.Workers) > 0 { // A blank line makes the table below align its columns separately, because worker names can be long.
 		fmt.Fprintln(tw)

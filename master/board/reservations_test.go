@@ -87,28 +87,6 @@ func TestPrefetchDoesNotStarveTaskWithResources(t *testing.T) {
 	t.Errorf("the task is starved by younger tasks; the worker holds %d", len(s.assign["w"]))
 }
 
-// A reservation times out, so that it does not block runnable tasks forever.
-func TestReservationTimesOut(t *testing.T) {
-	s := newSim(t)
-	s.startTerm()
-	s.register("w")
-	s.submit(simTask{}) // never ends
-	s.settle()
-	s.submit(simTask{needs: task.Amounts{task.CPUs: 2}})
-	s.clock = s.clock.Add(reserveAfter)
-	s.settle()
-	small := s.submit(simTask{})
-	s.settle()
-	if s.tasks[small].ran != 0 {
-		t.Error("the slot is not reserved")
-	}
-	s.clock = s.clock.Add(reserveAfter)
-	s.settle()
-	if s.tasks[small].ran != 1 {
-		t.Error("the reservation is not given up")
-	}
-}
-
 // Small tasks keep arriving, and slots are plentiful. A task that needs the worker's whole supply
 // of another resource must run eventually, and tasks that do not need that resource must never
 // wait.
@@ -146,34 +124,5 @@ func TestLargeResourceRequestIsNotStarved(t *testing.T) {
 		if took := s.clock.Sub(began); took < reserveAfter || took > reserveAfter+6*time.Second {
 			t.Errorf("%s: the large task ran after %v, want slightly more than %v", name, took, reserveAfter)
 		}
-	}
-}
-
-// After a reservation times out, nothing is reserved for a while. That pause must continue even if
-// the worker is briefly unavailable.
-func TestPauseAfterReservationLasts(t *testing.T) {
-	s := newSim(t)
-	s.startTerm()
-	s.register("w")
-	s.submit(simTask{}) // never ends
-	s.settle()
-	wide := s.submit(simTask{needs: task.Amounts{task.CPUs: 2}})
-	s.clock = s.clock.Add(reserveAfter)
-	s.settle()
-	held := s.submit(simTask{})
-	s.settle()
-	if other, worker := s.b.reservation.blocker(s.b.units.classOf(Unit{Task: held}), &s.b.ready, &s.b.workers); other.Task != wide || worker != "w" {
-		t.Errorf("%d waits for %v on %q, want %d on w", held, other, worker, wide)
-	}
-	s.clock = s.clock.Add(reserveAfter)
-	s.settle() // the reservation times out, and the small task runs
-	s.drained["w"] = true
-	s.settle()
-	s.report("w", held, "done", "done")
-	s.drained["w"] = false
-	small := s.submit(simTask{})
-	s.settle()
-	if other, _ := s.b.reservation.blocker(s.b.units.classOf(Unit{Task: small}), &s.b.ready, &s.b.workers); s.tasks[small].ran != 1 {
-		t.Errorf("the worker is reserved for %v again during the pause", other)
 	}
 }

@@ -1,0 +1,143 @@
+package board
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// A limitReservation reserves part of a limit for the next unit, so that smaller units cannot starve that unit.
+type limitReservation struct {
+	class *class // the unit's class; nil if nothing is reserved
+	n     int64
+	unit  Unit
+
+	// Units that end before start may use the reserved amount. The start never moves to a later time.
+	start       time.Duration
+	estimatedAt time.Duration
+}
+
+// updateLimitReservations reserves part of each limit for the first unit, in scheduling order, that
+// smaller units could starve. Classes that come before that unit are allowed to use the reserved
+// amount.
+func (b *Board) updateLimitReservations() {
+	t, ready := &b.limits, &b.ready
+	var claimants []candidate
+	for _, l := range t.claimed.items {
+		l.holder = candidate{}
+	}
+	for _, c := range t.claimants.items {
+		if c.ready == 0 || len(c.unsupported) > 0 {
+			continue
+		}
+		for _, q := range []*readyQueue{&c.waiting, &c.suspects} {
+			if ready.trim(q) {
+				claimants = append(claimants, ready.candidate(c, q))
+			}
+		}
+	}
+	for _, c := range claimants {
+		if !ready.units.isStarving(c.units.first()) || !ready.needsLimitReservation(c) {
+			continue
+		}
+		for _, k := range c.claims {
+			if k.holder.class == nil || ready.claimsFirst(c, k.holder) {
+				k.holder = c
+			}
+		}
+	}
+	for _, l := range t.claimed.items {
+		if l.holder.class != nil {
+			l.reserveFor(l.holder)
+		} else {
+			l.reserved = limitReservation{}
+		}
+	}
+	for _, c := range claimants {
+		for i := range c.claims {
+			c.claims[i].outranks = false
+		}
+	}
+	for _, c := range claimants { // A class appears twice if it has both ordinary waiting units and waiting suspects.
+		for i, k := range c.claims {
+			c.claims[i].outranks = k.outranks || k.reserved.class != nil && (ready.claimsFirst(c, k.holder) || b.mayBackfillLimit(k.limit, c.class))
+		}
+	}
+}
+
+// needsLimitReservation reports whether smaller units could starve the class. That requires two
+// things. The class needs several resources, or more than one of a single resource. It could also
+// run if enough of its limits were available. An overdue class needs a reservation in any case.
+func (s *readySet) needsLimitReservation(c candidate) bool {
+	needsOne := c.claims[0].n <= 1 && len(c.fullDemand.Needs)+len(c.fullDemand.On) == 1
+	exceedsLimit := func(k claim) bool { return k.n > max(k.Most, k.Starts) }
+	hasTurn := !needsOne && c.queue.isOpen() && c.usage.isOpen() && c.fitsQuota()
+	if !hasTurn && !s.isOverdue(c) || !c.isPermitted() || slices.ContainsFunc(c.claims, exceedsLimit) {
+		return false
+	}
+	return s.workers.hasCapable(c.class) && (!c.isMultiNode() || s.workers.hasEnoughNodes(c.class))
+}
+
+// claimsFirst orders the units that compete for a limit. An overdue unit does not depend on fair share.
+func (s *readySet) claimsFirst(c, d candidate) bool {
+	switch cOverdue, dOverdue := s.isOverdue(c), s.isOverdue(d); {
+	case c.usage == d.usage, cOverdue && dOverdue:
+		return c.before(d)
+	case cOverdue || dOverdue:
+		return cOverdue
+	}
+	return c.precedes(d)
+}
+
+// reserveFor starts or continues the reservation for the candidate's first unit.
+func (l *limit) reserveFor(c candidate) {
+	if u := c.units.first(); l.reserved.class != c.class || l.reserved.unit != u {
+		l.reserved = limitReservation{class: c.class, n: c.claimOn(l), unit: u, start: never}
+	}
+}
+
+// claimOn returns the amount of a limit that one unit of the class takes.
+func (c *class) claimOn(l *limit) int64 { return c.fullDemand.Needs[l.name] }
+
+// mayBackfillLimit reports whether a unit of the class returns its part of a limit before the reserved unit needs it.
+func (b *Board) mayBackfillLimit(l *limit, of *class) bool {
+	r, now := &l.reserved, b.clock.elapsed()
+	end := of.endAfter(now)
+	if l.Starts > 0 {
+		end = now + time.Duration(l.Per)
+	}
+	switch {
+	case of.depth > 0 && b.workers.anyLending(): // the reserved unit may be waiting for the parent of this child
+		return true
+	case end == never:
+		return false
+	}
+	if b.clock.hasPassed(r.estimatedAt, classScanInterval) && b.ready.trim(&r.class.waiting) {
+		start := now
+		if l.Starts == 0 {
+			start = b.workers.limitFreeAt(l, r.n)
+		}
+		if _, e := b.bestWorkers(r.class, func(*capacity) bool { return true }); !e.isGuess {
+			start = max(start, e.start)
+		}
+		r.start, r.estimatedAt = min(r.start, start), now
+	}
+	return r.start != never && end <= r.start
+}
+
+// limitFreeAt returns the time by which the users of a concurrency limit have left n of it free.
+func (t *workerTable) limitFreeAt(l *limit, n int64) time.Duration {
+	var users []booking
+	for u, holders := range t.holders {
+		if t.units.classOf(u).claimOn(l) > 0 {
+			users = append(users, t.bookingOf(holders[0], u))
+		}
+	}
+	slices.SortFunc(users, func(u, v booking) int { return cmp.Compare(v.to, u.to) })
+	for _, u := range users {
+		if n += u.class.claimOn(l); n > l.Most {
+			return u.to
+		}
+	}
+	return t.clock.elapsed()
+}

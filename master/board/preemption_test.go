@@ -1,0 +1,59 @@
+package board
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/mwqueue/mw/task"
+)
+
+func TestPreemptionStopsOnlyWhatIsNeeded(t *testing.T) {
+	wide, exclusive := gpuJob("ann", 1, 0), task.Spec{Exclusive: true}
+	wide.Nodes = 2
+	for name, tt := range map[string]struct {
+		waiting []task.Spec
+		victims []task.Seq // even tasks run on the first worker; task 0 runs at most once
+	}{
+		"youngest":      {[]task.Spec{gpuJob("ann", 1, 0)}, []task.Seq{3}},
+		"one worker":    {[]task.Spec{gpuJob("ann", 2, 0)}, []task.Seq{1, 3}},
+		"several tasks": {slices.Repeat([]task.Spec{gpuJob("ann", 1, 0)}, 3), []task.Seq{1, 2, 3}},
+		"multi-node":    {[]task.Spec{wide}, []task.Seq{2, 3}},
+		"exclusive":     {[]task.Spec{exclusive}, []task.Seq{1, 3}},
+		"fits already":  {[]task.Spec{{}}, nil},
+		"never fits":    {[]task.Spec{gpuJob("ann", 3, 0)}, nil},
+		"paused":        {[]task.Spec{inQueue("paused", gpuJob("ann", 1, 0))}, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLab(t, gpuNode(8, 2), gpuNode(8, 2))
+			l.b.QueueSet("spare", task.Queue{Preemptible: true}, 1)
+			l.b.QueueSet("paused", task.Queue{Paused: true}, 1)
+			var victims []task.Seq
+			l.onRound = func() {
+				for _, v := range l.b.Preemptions() {
+					victims = append(victims, v.Unit.Task)
+				}
+			}
+			for i := range 6 {
+				s := inQueue("spare", gpuJob("bob", 1, 0))
+				s.AtMostOnce = i == 0
+				l.submit(s, day)
+				l.run(time.Minute)
+			}
+			for _, s := range tt.waiting {
+				l.submit(s, day)
+			}
+			l.run(2 * time.Second)
+			for _, v := range victims { // a victim must not return while the others are stopping
+				l.stop(l.jobs[v], false)
+				l.run(500 * time.Millisecond)
+			}
+			if l.run(time.Minute); !slices.Equal(victims, tt.victims) {
+				t.Errorf("victims = %v, want %v", victims, tt.victims)
+			}
+			if len(victims) > 0 {
+				l.wantStarted(true, 0, l.jobs[6:]...)
+			}
+		})
+	}
+}

@@ -1,0 +1,55 @@
+package master
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/record/signals"
+	"github.com/mwqueue/mw/master/board"
+	"github.com/mwqueue/mw/task"
+)
+
+// preempt asks the workers to requeue the given units, in the background. The scheduler repeats a request that
+// has no effect.
+func (l *leader) preempt(ctx context.Context, victims []board.Owing) {
+	if len(victims) == 0 {
+		return
+	}
+	byWorker := make(map[string][]signals.Request)
+	for _, v := range victims {
+		r := signals.Request{ID: signals.PreemptionPrefix + uuid.NewString(), Task: string(v.Unit.ID()), Action: signals.Action{Requeue: true}}
+		if elements := v.Unit.Elements(); v.Unit.IsRange() {
+			r.Positions = [][2]int{{elements.First, elements.Last}}
+		}
+		byWorker[v.Worker] = append(byWorker[v.Worker], r)
+		l.log.Info().Str("task", v.Unit.Name()).Str("worker", truncate(v.Worker)).Msg("preemption requested")
+	}
+	for worker, requests := range byWorker {
+		l.start(func() {
+			err := l.addRequests(ctx, worker, requests)
+			for errors.Is(err, coordinator.ErrBadVersion) {
+				err = l.addRequests(ctx, worker, requests)
+			}
+			if isDefinite(err) {
+				l.log.Warn().Str("worker", truncate(worker)).Err(err).Msg("cannot request a preemption; retrying later")
+			}
+		})
+	}
+}
+
+// addRequests adds preemption requests to a worker's record, and removes those that the worker has answered.
+func (l *leader) addRequests(ctx context.Context, worker string, requests []signals.Request) error {
+	path := task.AssignmentsPath(worker)
+	old, stat, err := l.s.Get(ctx, path)
+	if err != nil {
+		return err
+	}
+	all := slices.DeleteFunc(signals.Requests(old), func(r signals.Request) bool { return r.Answer != nil && r.IsPreemption() })
+	all = append(all, requests...)
+	data := signals.WithRequests(old, all[:min(len(all), signals.MaxRequests)])
+	return l.term.Write(ctx, coordinator.SetOp(path, data, stat.Version))
+}
