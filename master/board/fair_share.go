@@ -26,7 +26,8 @@ type queue struct {
 	blockedUnits int // the sum of class.ready over its blocked classes
 	group        int // see [grouper.split]
 
-	capacity        footprint // see [ownerTable.capacityOf]
+	keptFor         *reservation // see [reservation.keepTurn]
+	capacity        footprint    // see [ownerTable.capacityOf]
 	capacityVersion uint64
 
 	unknown *queue // see queueTable.unknown

@@ -48,6 +48,8 @@ type taskOwner struct {
 	assigned   int // assignments in all queues, including those being created
 	maxRunning int // 0 means no limit
 
+	keptFor *reservation // see [reservation.keepTurn]
+
 	quota task.Amounts
 	used  footprint // in all queues
 	next  *class    // part of the quota is kept for a unit of this class; may be nil

@@ -120,7 +120,7 @@ func (s *readySet) reset() {
 	s.unsorted, s.suspected, s.active = nil, nil, nil
 	for _, c := range s.classes.all {
 		c.waiting, c.suspects, c.pending, c.ready = readyQueue{}, readyQueue{}, 0, 0
-		c.isActive, c.reservation = false, nil
+		c.isActive, c.reservation, c.lastActive = false, nil, 0
 		c.rotation = rotation{}
 	}
 }

@@ -147,6 +147,9 @@ func (b *Board) updateReservations() {
 		if r.isGuess { // the guess grows with time, which admits longer units
 			b.clock.wakeAt(b.clock.start.Add(r.estimatedAt + reserveAfter))
 		}
+		if r.isOverdue {
+			r.keepTurn()
+		}
 		if now >= r.reviewAt {
 			b.review(r)
 		}

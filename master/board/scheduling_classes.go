@@ -85,7 +85,7 @@ type class struct {
 // capacity. Unlike the capacity check, its result is never cached. Any condition that can change
 // while the workers stay the same must therefore be checked here, and have a cause in [Board.Causes].
 func (c *class) mayStart() bool {
-	return c.queue != nil && len(c.unsupported) == 0 && c.queue.isOpen() && c.usage.isOpen() &&
+	return c.queue != nil && len(c.unsupported) == 0 && c.queue.isOpen() && c.usage.isOpen() && !c.yieldsQueue() && !c.yieldsOwner() &&
 		c.fitsQuota() && !c.exceedsMaxTimeout() && c.fitsLimits() && !c.keyed.isUnknown()
 }
 

@@ -34,6 +34,7 @@ const (
 // A starvationScan is the result of the latest scan of the waiting classes.
 type starvationScan struct {
 	next       time.Duration      // when the next scan is due
+	pools      uint64             // poolTable.version at the scan
 	contenders map[*pool][]*class // the classes that smaller units could starve
 	unplaced   map[*class]bool    // the contenders for which no worker could be reserved
 	checked    map[*worker]*class // the last class without needs that starved no contender on the worker
@@ -65,11 +66,15 @@ func (c *class) isPermitted() bool {
 // scanStarving finds the starving classes if a scan is due, and reserves workers for overdue units.
 func (b *Board) scanStarving() {
 	s, now := &b.starvation, b.clock.elapsed()
-	if now < s.next {
+	// With few classes, a scan is cheap enough to follow each change of the workers.
+	if now < s.next && (s.pools == b.workers.pools.version || len(b.classes.ids) > compactThreshold) {
 		if b.owners.anyQuotaReserved { // this round may have removed the unit for which a quota is reserved
 			b.clock.wakeAt(b.clock.start.Add(s.next))
 		}
 		return
+	}
+	if b.workers.totals.available > 0 {
+		b.ready.unblock()
 	}
 	var starving []candidate
 	for _, c := range slices.Concat(b.ready.activeClasses(), b.ready.mayStarve.items) {
@@ -77,7 +82,7 @@ func (b *Board) scanStarving() {
 			starving = append(starving, b.ready.candidate(c, &c.waiting))
 		}
 	}
-	*s = starvationScan{next: now + classScanInterval + time.Duration(len(starving))*scanTimePerClass}
+	*s = starvationScan{next: now + classScanInterval + time.Duration(len(starving))*scanTimePerClass, pools: b.workers.pools.version}
 	b.reserveQuotas(inOrder(starving))
 	if len(starving) > 0 {
 		b.reserveOverdue(starving)
@@ -87,6 +92,9 @@ func (b *Board) scanStarving() {
 
 // reserveOverdue reserves workers for each owner's first unit, if it is overdue.
 func (b *Board) reserveOverdue(starving []candidate) {
+	if b.clock.now.Sub(b.ledSince) < reserveAfter { // a new master cannot tell yet which classes make progress
+		return
+	}
 	seen := make(map[*ownerUsage]bool)
 	for _, c := range starving {
 		switch {
@@ -197,6 +205,30 @@ func (b *Board) hasTurnBefore(c *class, x candidate) bool {
 		}
 	}
 	return level <= x.usage.level()
+}
+
+// keepTurn keeps one place in the concurrency limits of an overdue unit's queue and owner. Both limits might
+// otherwise never have room at the same time.
+func (r *reservation) keepTurn() {
+	if q, o := r.class.queue, r.class.usage.owner; !q.keptFor.keepsTurn() && !o.keptFor.keepsTurn() {
+		q.keptFor, o.keptFor = r, r
+	}
+}
+
+func (r *reservation) keepsTurn() bool { return r != nil && r.isActive() && r.start <= r.estimatedAt }
+
+// yieldsLastPlace reports whether the class must leave the only free place of a concurrency limit to a reservation.
+func (c *class) yieldsLastPlace(to *reservation, free int) bool {
+	return free == 1 && to.keepsTurn() && to.class != c && c.depth == 0
+}
+
+func (c *class) yieldsQueue() bool {
+	return c.yieldsLastPlace(c.queue.keptFor, c.queue.Most-c.queue.assigned)
+}
+
+func (c *class) yieldsOwner() bool {
+	o := c.usage.owner
+	return c.yieldsLastPlace(o.keptFor, o.maxRunning-o.assigned)
 }
 
 // assignReserved assigns the reserved units that fit. They go first, because their turn has already come.

@@ -136,6 +136,7 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 	if a.Spec.Expire > 0 && r.class == unread {
 		b.timers.expireAt(u, a.Spec.Expires(a.Submitted))
 	}
+	isFirst := b.classes.all[id].ready == 0 && r.state == waiting
 	b.markRead(u, r, id)
 	if a.Spec.Array != nil {
 		b.arrays.sizes[u.Task] = a.Spec.Array.Count
@@ -152,6 +153,9 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 	b.units.setSize(u, &a.Spec, a.Bytes)
 	*b.units.name(u) = nameHash(a.Spec.Name)
 	*b.units.submitted(u) = uint32(min(max(0, a.Spec.Starts(a.Submitted).Unix()), math.MaxUint32))
+	if isFirst && len(b.classes.all[id].demand.Needs) > 0 && b.units.isStarving(u) {
+		b.starvation.next = 0 // the previous master may have had a reservation for the task
+	}
 	r.attempts = uint32(min(a.Attempts, math.MaxInt32))
 	r.deaths = uint16(min(a.Deaths, math.MaxUint16))
 	if a.FailedOn != "" {
