@@ -1,64 +1,64 @@
-# Three servers, a master and a worker on one machine, for experimenting with failures.
-# Every process has an access file, so all traffic is encrypted. Run these commands in
-# this directory:
+# The cluster of "mw cluster" on one machine: three servers, each with a master, plus workers. It has
+# mTLS, the HTTP API, the web UI and a blob store. Load or build the image, and run in this directory:
 #
-#   docker load < mw-1.2.0-image-amd64.tar
-#   mw access new --authority authority zk1,zk2,zk3
-#   mw access issue --authority authority --role server
-#   mw access issue --authority authority --role master m1
-#   mw access issue --authority authority --role worker w1
-#   docker compose up -d
-#   docker compose exec zk1 mw server status
-#   docker compose kill zk2
-#   docker compose exec zk1 mw submit 'echo still here'
-#   docker compose scale worker=3
+#   docker compose up --wait
+#   docker compose cp mw1:/var/lib/mw/cluster/ca.pem .
+#   docker compose exec -T mw1 mw token create me --role admin > me.token
+#   mw login --tls-ca ca.pem https://localhost:7181,https://localhost:7281,https://localhost:7381 < me.token
+#   mw submit 'echo hello'
+#   docker compose scale worker=2
+#
+# To serve other machines, remove 127.0.0.1 from the ports, and add this machine's name with --host.
+# If the volume mw1 is lost, give mw1 a join command like mw2's, because init would create a second cluster.
 name: mw
 
-x-role: &role
+x-host: &host
   image: mw:1
   restart: always
-  environment:
-    MW_CONNECT_TIMEOUT: "0" # wait indefinitely for the servers at start-up
+  init: true
 
 x-server: &server
-  <<: *role
-  command: ["server"]
+  <<: *host
+  networks: {default: {aliases: [servers]}}
   healthcheck:
-    test: ["CMD-SHELL", "mw server status --server $$(hostname):2181"]
-    interval: 5s
-    start_period: 10s
+    test: test -e /tokens/worker.token && mw server status --server $$HOSTNAME:2181 && nc $$HOSTNAME 7181 -e true
+    interval: 3s
+    start_period: 5m
 
+# A server's own volume holds its keys, its data and the master's upload spool.
 services:
-  zk1:
+  mw1:
     <<: *server
-    hostname: zk1
-    volumes: ["zk1:/var/lib/mw"]
-    secrets: [{source: zk1, target: /etc/mw/access}]
-  zk2:
+    hostname: mw1
+    command: cluster init --address mw1 --host localhost --no-worker --store /blobs --token-dir /tokens --token-expires 0
+    ports: ["127.0.0.1:7181:7181"]
+    volumes: ["mw1:/var/lib/mw", "blobs:/blobs", "tokens:/tokens"]
+  mw2:
     <<: *server
-    hostname: zk2
-    volumes: ["zk2:/var/lib/mw"]
-    secrets: [{source: zk2, target: /etc/mw/access}]
-  zk3:
+    hostname: mw2
+    command: cluster join --address mw2 --host localhost --no-worker --token-file /tokens/server.token --server servers --wait 5m
+    ports: ["127.0.0.1:7281:7181"]
+    volumes: ["mw2:/var/lib/mw", "blobs:/blobs", "tokens:/tokens:ro"]
+  mw3:
     <<: *server
-    hostname: zk3
-    volumes: ["zk3:/var/lib/mw"]
-    secrets: [{source: zk3, target: /etc/mw/access}]
-  master:
-    <<: *role
-    command: ["master"]
-    secrets: [{source: m1, target: /etc/mw/access}]
+    hostname: mw3
+    command: cluster join --address mw3 --host localhost --no-worker --token-file /tokens/server.token --server servers --wait 5m
+    ports: ["127.0.0.1:7381:7181"]
+    volumes: ["mw3:/var/lib/mw", "blobs:/blobs", "tokens:/tokens:ro"]
+
+  worker-token: # keeps the servers' join token away from the workers
+    image: mw:1
+    entrypoint: cp /tokens/worker.token /join/token
+    volumes: ["tokens:/tokens:ro", "worker-token:/join"]
+    depends_on:
+      mw1: {condition: service_healthy}
+      mw2: {condition: service_healthy}
+      mw3: {condition: service_healthy}
   worker:
-    <<: *role
-    command: ["worker", "--run-as", "mw"]
-    secrets: [{source: w1, target: /etc/mw/access}]
+    <<: *host
+    command: cluster join --token-file /join/token --server servers --wait 5m
+    volumes: ["worker-token:/join:ro"]
+    depends_on: {worker-token: {condition: service_completed_successfully}}
     stop_grace_period: 1m # time to finish running tasks; longer tasks are reassigned
 
-volumes: {zk1: {}, zk2: {}, zk3: {}}
-
-secrets:
-  zk1: {file: zk1.access}
-  zk2: {file: zk2.access}
-  zk3: {file: zk3.access}
-  m1: {file: m1.access}
-  w1: {file: w1.access}
+volumes: {mw1: {}, mw2: {}, mw3: {}, blobs: {}, tokens: {}, worker-token: {}}

@@ -1,10 +1,10 @@
-# Scales the workers of kubernetes.yaml with KEDA 2. Prometheus must scrape the masters.
-# Start the workers with "--slots 4", and remove "replicas" from their Deployment.
+# Scales the workers of kubernetes.yaml with KEDA 2. Prometheus must scrape port 9101 of the server pods.
+# Remove "replicas" from the workers' StatefulSet.
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
 metadata: {name: mw-worker}
 spec:
-  scaleTargetRef: {name: mw-worker}
+  scaleTargetRef: {kind: StatefulSet, name: mw-worker}
   minReplicaCount: 0
   maxReplicaCount: 20
   triggers:

@@ -1,110 +1,135 @@
-# Three servers as a StatefulSet, masters and workers, each with an access file:
+# The cluster of "mw cluster" on Kubernetes: three servers, each with a master, plus workers. It has mTLS,
+# the HTTP API, the web UI and a blob store. Push the image to your registry, change its name below, and run:
 #
-#   mw access new mw-0.mw,mw-1.mw,mw-2.mw
-#   mw access issue --role server
-#   mw access issue --role master master
-#   mw access issue --role worker worker
-#   kubectl create secret generic mw-server --from-file=mw-0.mw.access --from-file=mw-1.mw.access --from-file=mw-2.mw.access
-#   kubectl create secret generic mw-master --from-file=access=master.access
-#   kubectl create secret generic mw-worker --from-file=access=worker.access
-#   kubectl apply -f deploy/kubernetes.yaml
-#   kubectl exec mw-0 -- mw submit 'echo hello'
+#   kubectl apply -f kubernetes.yaml
+#   kubectl wait --for condition=Ready --timeout 10m pod/mw-server-0
+#   kubectl exec mw-server-0 -- mw cluster token create --role server > server.token
+#   kubectl exec mw-server-0 -- mw cluster token create --role worker --expires 0 > worker.token
+#   kubectl create secret generic mw-server-token --from-file=token=server.token
+#   kubectl create secret generic mw-worker-token --from-file=token=worker.token
 #
-# If you upgrade from this sample as of release a6edfd5, your volumes belong to members
-# 0 to 2, not 1 to 3. Keep your existing MW_SERVER_MEMBER and MW_SERVER_ID variables.
+# Pods reach the API and the web UI at https://mw-api:7181. From your own machine:
 #
-# Build the image with "make dist" or deploy/Dockerfile, push it to your registry, and
-# change the image names below to match.
+#   kubectl exec mw-server-0 -- cat /var/lib/mw/cluster/ca.pem > ca.pem
+#   kubectl exec mw-server-0 -- mw token create me --role admin > me.token
+#   kubectl port-forward service/mw-api 7181      # in another terminal
+#   mw login --tls-ca ca.pem https://localhost:7181 < me.token
+#
+# The blob store is a directory on the volume of mw-server-0, and is not replicated. To use S3, first create
+# the secret mw-store with MW_CLUSTER_INIT_STORE=s3://BUCKET/PREFIX, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+#
+# Keep the secret mw-server-token after its token has expired: it prevents mw-server-0 from creating a second
+# cluster. If a server loses its volume, put a new token into that secret.
 apiVersion: v1
 kind: Service
-metadata: {name: mw}
+metadata: {name: mw-server}
 spec: # DNS names for the servers, including servers that are not ready yet
   clusterIP: None
   publishNotReadyAddresses: true
-  selector: {app: mw-server}
-  ports: [{name: client, port: 2181}, {name: peer, port: 2888}]
+  selector: {app.kubernetes.io/name: mw-server}
+  ports: [{name: client, port: 2181}, {name: peer, port: 2888}, {name: join, port: 7182}, {name: metrics, port: 9101}]
+---
+apiVersion: v1
+kind: Service
+metadata: {name: mw-api}
+spec:
+  selector: {app.kubernetes.io/name: mw-server}
+  ports: [{name: https, port: 7181}]
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata: {name: mw}
+metadata: {name: mw-server}
 spec:
   maxUnavailable: 1
-  selector: {matchLabels: {app: mw-server}}
+  selector: {matchLabels: {app.kubernetes.io/name: mw-server}}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: mw}
+metadata: {name: mw-server}
 spec:
-  serviceName: mw
+  serviceName: mw-server
   replicas: 3
-  podManagementPolicy: Parallel # no server becomes ready until two are running
-  selector: {matchLabels: {app: mw-server}}
+  podManagementPolicy: Parallel # after a full restart, no server becomes ready until two are running
+  minReadySeconds: 15 # lets a restarted server catch up before an update stops the next server
+  selector: {matchLabels: {app.kubernetes.io/name: mw-server}}
   template:
-    metadata: {labels: {app: mw-server}}
+    metadata:
+      labels: {app.kubernetes.io/name: mw-server}
+      annotations: {prometheus.io/scrape: "true", prometheus.io/port: "9101"}
     spec:
-      terminationGracePeriodSeconds: 30
+      automountServiceAccountToken: false
+      enableServiceLinks: false # their variables would start with MW_
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
-              podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: mw-server}}}
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector: {matchLabels: {app.kubernetes.io/name: mw-server}}
       containers:
         - name: server
           image: mw:1
-          args: ["server"]
+          command:
+            - sh
+            - -ec
+            - |
+              set -- --address $POD.mw-server --no-worker --wait 1h \
+                --host mw-api --host mw-api.$NAMESPACE.svc --host localhost
+              if [ $POD = mw-server-0 ] && [ ! -e /join/token ]; then
+                exec mw cluster init --token-dir /root/tokens "$@"
+              elif [ ! -e /var/lib/mw/cluster/grant.json ]; then
+                set -- --token-file /join/token --server mw-server "$@"
+              fi
+              exec mw cluster join "$@"
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-            - {name: MW_ACCESS, value: /etc/mw/$(POD).mw.access}
-          ports: [{name: client, containerPort: 2181}, {name: peer, containerPort: 2888}]
-          readinessProbe: # a server is ready only while the ensemble has a quorum
-            exec: {command: ["sh", "-c", "mw server status --server $POD.mw:2181"]}
+            - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            # Any pod can read the metrics, which keda.yaml needs. The API still requires TLS and a token.
+            - {name: MW_MASTER_METRICS, value: "0.0.0.0:9101"}
+            - {name: MW_MASTER_INSECURE, value: "true"}
+          envFrom: [{secretRef: {name: mw-store, optional: true}}]
+          ports: [{name: https, containerPort: 7181}, {name: metrics, containerPort: 9101}]
+          readinessProbe:
+            httpGet: {scheme: HTTPS, port: 7181, path: /readyz}
             periodSeconds: 5
             timeoutSeconds: 5
           volumeMounts:
-            - {name: data, mountPath: /var/lib/mw}
-            - {name: access, mountPath: /etc/mw, readOnly: true}
-      volumes: [{name: access, secret: {secretName: mw-server, defaultMode: 0400}}]
+            - {name: data, mountPath: /var/lib/mw} # keys, the server's data and the master's upload spool
+            - {name: join, mountPath: /join, readOnly: true}
+      volumes: [{name: join, secret: {secretName: mw-server-token, optional: true, defaultMode: 0400}}]
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:
         accessModes: [ReadWriteOnce]
-        resources: {requests: {storage: 10Gi}}
+        resources: {requests: {storage: 120Gi}} # the store's default budget is 100 GiB; with S3, use 10Gi
 ---
 apiVersion: apps/v1
-kind: Deployment
-metadata: {name: mw-master}
-spec:
-  replicas: 2 # one active master and one standby
-  selector: {matchLabels: {app: mw-master}}
-  template:
-    metadata: {labels: {app: mw-master}}
-    spec:
-      containers:
-        - name: master
-          image: mw:1
-          args: ["master"]
-          env:
-            - {name: MW_CONNECT_TIMEOUT, value: "0"} # wait indefinitely for the servers at start-up
-          volumeMounts: [{name: access, mountPath: /etc/mw, readOnly: true}]
-      volumes: [{name: access, secret: {secretName: mw-master, defaultMode: 0400}}]
----
-apiVersion: apps/v1
-kind: Deployment
+kind: StatefulSet
 metadata: {name: mw-worker}
 spec:
-  replicas: 3 # safe to scale: on SIGTERM a worker finishes its running tasks
-  selector: {matchLabels: {app: mw-worker}}
+  serviceName: mw-worker
+  replicas: 2 # safe to scale: on SIGTERM a worker finishes its running tasks
+  podManagementPolicy: Parallel
+  selector: {matchLabels: {app.kubernetes.io/name: mw-worker}}
   template:
-    metadata: {labels: {app: mw-worker}}
+    metadata: {labels: {app.kubernetes.io/name: mw-worker}}
     spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      shareProcessNamespace: true # the pod's init process reaps orphans
       terminationGracePeriodSeconds: 600
       # With a memory limit and cgroups v2, a command that exceeds the limit kills the
       # whole container, unless the kubelet has singleProcessOOMKill.
       containers:
         - name: worker
           image: mw:1 # use an image that contains the programs that your tasks run
-          args: ["worker", "--run-as", "mw"]
-          env:
-            - {name: MW_CONNECT_TIMEOUT, value: "0"} # wait indefinitely for the servers at start-up
-          volumeMounts: [{name: access, mountPath: /etc/mw, readOnly: true}]
-      volumes: [{name: access, secret: {secretName: mw-worker, defaultMode: 0400}}]
+          command: [mw, cluster, join, --token-file, /join/token, --server, mw-server, --wait, 1h, --, --slots, "4"]
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/mw} # keys, output, cached inputs and the upload spool
+            - {name: join, mountPath: /join, readOnly: true}
+      volumes: [{name: join, secret: {secretName: mw-worker-token, defaultMode: 0400}}]
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: {requests: {storage: 20Gi}}

@@ -1,19 +1,25 @@
 #!/bin/bash
-# "image.sh PROGRAM COPYRIGHT ARCH VERSION FILE" builds an image with mw and Debian's busybox-static, without Docker.
-# FILE works with "docker load" and is also an OCI layout. ../Dockerfile builds an equivalent image.
+# "image.sh PROGRAM COPYRIGHT ARCH VERSION FILE" builds an image with mw and Debian's busybox-static and ca-certificates,
+# without Docker. FILE works with "docker load" and is also an OCI layout. ../Dockerfile builds an equivalent image.
+# With USE_INSTALLED=1, the image gets this machine's versions of those packages, and nothing is downloaded.
 #
-# "image.sh component" prints the CycloneDX component entry for BusyBox.
+# "image.sh component" prints the CycloneDX component entries for those packages.
 set -euo pipefail
 
-# The version is pinned to make the image reproducible. When Debian replaces it, this script fails and prints
+# The versions are pinned to make the image reproducible. When Debian replaces one, this script fails and prints
 # the new version; update the version and the checksums here.
-busybox=1:1.35.0-4+deb12u1+b1
+declare -A versions=([busybox-static]=1:1.35.0-4+deb12u1+b1 [ca-certificates]=20250419~deb12u2)
 declare -A sums=(
-	[amd64]=3d3fdbe91d4660c873e14b092c213fe81c1da6362daa236eb25d0171eb108744
-	[arm64]=732c9135564fc71337e0e05fb4da4d11e6c28c1834bce3e405e575afef2a52f5
+	[busybox-static:amd64]=3d3fdbe91d4660c873e14b092c213fe81c1da6362daa236eb25d0171eb108744
+	[busybox-static:arm64]=732c9135564fc71337e0e05fb4da4d11e6c28c1834bce3e405e575afef2a52f5
+	[ca-certificates:all]=b9f76b5271a7ac373fd5e7e1b5b826a71ddd702b42a0d104955ecb1acfffc94b
 )
+component() { # TYPE PACKAGE
+	printf '{"type":"%s","name":"%s","version":"%s","scope":"optional","description":"only in the images","purl":"%s"}' \
+		"$1" "$2" "${versions[$2]}" "pkg:deb/debian/$2@${versions[$2]//+/%2B}"
+}
 if [ "$1" = component ]; then
-	echo "{\"type\":\"application\",\"name\":\"busybox-static\",\"version\":\"$busybox\",\"scope\":\"optional\",\"description\":\"only in the images\",\"purl\":\"pkg:deb/debian/busybox-static@${busybox//+/%2B}\"}"
+	echo "$(component application busybox-static),$(component file ca-certificates)"
 	exit
 fi
 
@@ -26,39 +32,48 @@ debian() { # runs apt-get for Debian 12 on ARCH without changing this machine's 
 	local arch=$1 state=$work/apt-$1
 	shift
 	mkdir -p "$state"/{lists,archives}/partial
-	echo 'deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian bookworm main' > "$state/sources.list"
+	printf 'deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/%s main\n' \
+		'debian bookworm' 'debian-security bookworm-security' > "$state/sources.list"
 	apt-get -qq -o APT::Architecture="$arch" -o APT::Architectures::="$arch" -o APT::Sandbox::User=root -o Acquire::Languages=none \
 		-o Dir::Etc::sourcelist="$state/sources.list" -o Dir::Etc::sourceparts=/dev/null \
 		-o Dir::State="$state" -o Dir::State::status=/dev/null -o Dir::Cache="$state" "$@"
 }
 
-unpack() { # ARCH: extracts busybox-static into $work/ARCH
-	local kept=${XDG_CACHE_HOME:-$HOME/.cache}/mw-dist/busybox-$1-${sums[$1]}.deb
+unpack() { # PACKAGE ARCH: extracts the package into $work/ARCH
+	local sum=${sums[$1:$2]:-${sums[$1:all]}}
+	local kept=${XDG_CACHE_HOME:-$HOME/.cache}/mw-dist/$1-$sum.deb
 	if [ ! -f "$kept" ]; then
 		mkdir -p "$(dirname "$kept")"
-		debian "$1" update
-		(cd "$work" && debian "$1" download "busybox-static=$busybox") || {
-			echo "image.sh: Debian has replaced the pinned busybox-static: $(debian "$1" --print-uris download busybox-static)" >&2
+		debian "$2" update
+		(cd "$work" && debian "$2" download "$1=${versions[$1]}") || {
+			echo "image.sh: Debian has replaced the pinned $1: $(debian "$2" --print-uris download "$1")" >&2
 			exit 1
 		}
-		mv "$work"/busybox-static_*.deb "$kept"
+		mv "$work/$1"_*.deb "$kept"
 	fi
-	echo "${sums[$1]}  $kept" | sha256sum --check --quiet
-	dpkg-deb -x "$kept" "$work/$1"
+	echo "$sum  $kept" | sha256sum --check --quiet
+	dpkg-deb -x "$kept" "$work/$2"
 }
 
-here=$(dpkg --print-architecture)
-unpack "$arch"
-[ -d "$work/$here" ] || unpack "$here" # the native busybox is needed to list the applet names
+files=/ native=/ # the native busybox is needed to list the applet names
+if [ -z "${USE_INSTALLED:-}" ]; then
+	here=$(dpkg --print-architecture)
+	files=$work/$arch native=$work/$here
+	unpack busybox-static "$arch"
+	unpack ca-certificates "$arch"
+	[ -d "$native" ] || unpack busybox-static "$here"
+fi
 
 root=$work/root
-mkdir -p "$root"/{bin,sbin,etc/mw,root,tmp,usr/bin,usr/sbin,usr/share/doc/mw,var/lib/mw}
+mkdir -p "$root"/{bin,sbin,etc/mw,etc/ssl/certs,root,tmp,usr/bin,usr/sbin,usr/share/doc/mw,var/lib/mw}
 chmod 1777 "$root/tmp"
 install -m 755 "$program" "$root/usr/bin/mw"
 install -m 644 "$copyright" "$root/usr/share/doc/mw/copyright"
-cp -r "$work/$arch/usr/share/doc/busybox-static" "$root/usr/share/doc"
-install -m 755 "$work/$arch/bin/busybox" "$root/bin/busybox"
-"$work/$here/bin/busybox" --list-full | while read -r name; do
+cp -r "$files/usr/share/doc/busybox-static" "$root/usr/share/doc"
+install -D -m 644 {"$files","$root"}/usr/share/doc/ca-certificates/copyright
+awk 1 "$files"/usr/share/ca-certificates/mozilla/*.crt > "$root/etc/ssl/certs/ca-certificates.crt"
+install -m 755 "$files/bin/busybox" "$root/bin/busybox"
+"$native/bin/busybox" --list-full | while read -r name; do
 	[ -e "$root/$name" ] || ln -s /bin/busybox "$root/$name"
 done
 printf 'root:x:0:0:root:/root:/bin/sh\nmw:x:999:999:mw worker:/tmp:/bin/sh\n' > "$root/etc/passwd"
@@ -82,11 +97,11 @@ layout=$work/layout
 mkdir -p "$layout/blobs/sha256"
 created=$(date -u -d "@$SOURCE_DATE_EPOCH" +%FT%TZ)
 archive "$root" > "$work/layer.tar"
-layer=$(gzip -9n < "$work/layer.tar" | blob 'layer.v1.tar gzip')
+layer=$(gzip -n < "$work/layer.tar" | blob 'layer.v1.tar gzip')
 config=$(blob 'config.v1 json' << END
 {"architecture":"$arch","os":"linux","created":"$created",
 "config":{"Entrypoint":["mw"],"Volumes":{"/var/lib/mw":{}},"Env":["PATH=/usr/sbin:/usr/bin:/sbin:/bin","MW_DATA=/var/lib/mw"],
-"Labels":{"org.opencontainers.image.version":"$version","org.opencontainers.image.licenses":"Apache-2.0 AND GPL-2.0-only"}},
+"Labels":{"org.opencontainers.image.version":"$version","org.opencontainers.image.licenses":"Apache-2.0 AND GPL-2.0-only AND MPL-2.0"}},
 "rootfs":{"type":"layers","diff_ids":["sha256:$(sha256sum < "$work/layer.tar" | cut -d' ' -f1)"]}}
 END
 )

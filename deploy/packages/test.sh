@@ -75,6 +75,7 @@ must "systemd accepts the units" booted 'out=$(systemd-analyze verify --man=no m
 must "mw dev runs the first task" booted "$first_task"
 must "units start" booted 'systemctl enable --now mw-server mw-master mw-worker'
 must "a task runs as mw" booted '[ "$(mw submit "id -un")" = mw ]'
+must "the master can keep a blob store" booted 'mw store set /var/lib/mw-master/blobs; cd /etc; mw submit --input passwd "test -s passwd"'
 must "a running task survives reinstalling the package" booted 'id=$(mw submit --detach "sleep 5; echo went on")
 	dpkg -i /root/mw.deb; mw wait $id; mw logs $id | grep "went on"; mw status $id | grep "attempt 1  *done"'
 must "a backup is restored" booted 'mw server backup --data /var/lib/mw/server /root/today
@@ -84,6 +85,22 @@ must "a backup is restored" booted 'mw server backup --data /var/lib/mw/server /
 must "uninstalls" booted 'apt-get purge -y mw; ! command -v mw'
 must "the data is there" booted 'ls /var/lib/mw/server/* /var/lib/mw-worker/output /root/data/*'
 must "and goes on after another install" booted 'apt-get install -y /root/mw.deb; systemctl start mw-server; mw logs 1 || true; mw ps --state done | grep "id -un"'
+stop
+
+echo "== .deb with mw cluster"
+fresh
+cp "$files/mw-$version-linux-$arch.deb" "$root/root/mw.deb"
+boot
+nsenter -t "$init" --net ip address add 10.77.0.1/32 dev lo
+must "creates a cluster" booted 'apt-get install -y /root/mw.deb; mw cluster init --systemd --address 10.77.0.1'
+must "has the API and a store" booted 'mw ui --print | grep ^https://10.77.0.1:7181; cd /etc; mw submit --input passwd "test -s passwd"'
+must "an upgrade restarts the agent" booted 'old=$(systemctl show -p MainPID mw-agent); dpkg -i /root/mw.deb > /root/out
+	! grep hides /root/out && [ "$(systemctl show -p MainPID mw-agent)" != "$old" ] && mw submit true'
+stop
+boot
+nsenter -t "$init" --net ip address add 10.77.0.1/32 dev lo
+must "survives a reboot" booted 'mw --connect-timeout 1m submit true'
+must "uninstalls" booted 'apt-get purge -y mw; ! systemctl is-active mw-agent mw-server mw-master mw-worker'
 stop
 
 echo "== .rpm"
