@@ -2,12 +2,15 @@ package testbed
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 )
+
+var sessionTimeout = flag.Duration("session-timeout", 15*time.Second, "the session timeout in TestInteropEachHostGoesSilent")
 
 // A workload is one kind of work. Its scripts run in a new directory, with a unique word in $N.
 type workload struct {
@@ -61,7 +64,6 @@ type acceptedTask struct {
 // and every accepted task finishes with the right outcome.
 func TestInteropEachHostGoesSilent(t *testing.T) {
 	t.Parallel()
-	const sessionTimeout = 15 * time.Second
 	c := NewCluster(t, ClusterConfig{S3: true, Env: []string{"MW_SESSION_TIMEOUT=" + sessionTimeout.String()}})
 	stopAlice, stopBob := startLoad(t, c.Alice), startLoad(t, c.Bob)
 
