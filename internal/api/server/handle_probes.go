@@ -41,6 +41,9 @@ func (s *Server) isReady() bool {
 		if err == nil {
 			err = session.Sync(ctx, "/")
 		}
+		if err == nil { // Every request also needs the verifier's session, which reconnects separately.
+			err = s.verifier.Refresh(ctx)
+		}
 		if err != nil {
 			return false, err
 		}

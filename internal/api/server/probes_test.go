@@ -18,6 +18,10 @@ func TestProbes(t *testing.T) {
 	for _, path := range []string{"/healthz", "/readyz", "/v1/healthz", "/mw/v1/readyz"} {
 		f.await(path, func() bool { return status(path) == 200 })
 	}
+	s.sessions.Close()
+	if ready := status("/readyz"); ready != 503 {
+		t.Errorf("while tokens cannot be checked, the readiness is %d", ready)
+	}
 	s.Close()
 	if health, ready := status("/healthz"), status("/readyz"); health != 200 || ready != 503 {
 		t.Errorf("without a session, the health is %d and the readiness is %d", health, ready)

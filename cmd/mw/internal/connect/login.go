@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -177,9 +178,17 @@ func Token(ctx context.Context) auth.Token {
 	return token
 }
 
+// failoverTimeout is the default connect timeout for several masters. When a host goes silent, the other
+// masters respond only after the servers have elected a leader.
+const failoverTimeout = 20 * time.Second
+
 // whoAmI makes the first request, with the deadline of --connect-timeout.
 func whoAmI(c *cli.Context, api *client.Client, url string) (auth.Token, error) {
-	timeout, err := cmdline.GlobalDuration(c, "connect-timeout", DefaultConnectTimeout(c))
+	timeout := DefaultConnectTimeout(c)
+	if strings.Contains(url, ",") {
+		timeout = failoverTimeout
+	}
+	timeout, err := cmdline.GlobalDuration(c, "connect-timeout", timeout)
 	if err != nil {
 		return auth.Token{}, err
 	}
