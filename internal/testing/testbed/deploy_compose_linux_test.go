@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/mwqueue/mw/internal/testing/testenv"
@@ -22,7 +23,7 @@ func TestInteropComposeFile(t *testing.T) {
 	h.With("USE_INSTALLED=1", "SOURCE_DATE_EPOCH=0").Run(Quote(deploy) +
 		"/packages/image.sh /usr/local/bin/mw /dev/null $(dpkg --print-architecture) 1.0.0 image.tar; docker load < image.tar")
 	file := readSample(t, "compose.yaml")
-	h.WriteFile("compose.yaml", file)
+	h.WriteFile("compose.yaml", strings.Replace(file, "&host\n", "&host\n  environment: {MW_SESSION_TIMEOUT: 15s}\n", 1))
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(h.Try("docker compose ps --all; docker compose logs --tail 30"))

@@ -12,7 +12,7 @@ import (
 )
 
 // patience bounds each command and each wait. It is generous, because tests share a loaded machine.
-const patience = 2 * time.Minute
+const patience = 3 * time.Minute
 
 // A Shell runs Bash scripts on a host, in an account's home directory. A script stops at the first
 // command that fails. It inherits no variables from the test.
