@@ -23,7 +23,7 @@ func TestEveryPathHasAccessEntry(t *testing.T) {
 		"KeysPath": KeysPath, "KeyPath": KeyPath("nightly"),
 		"CancelPath": CancelPath("w1-0badcafe", id), "HistoryPath": HistoryPath, "HistoryBlockPath": HistoryBlockPath(3),
 		"QueuesPath": QueuesPath, "QueuePath": QueuePath("gpu"), "LimitsPath": LimitsPath, "LimitPath": LimitPath("license"), "HeldPath": HeldPath(id),
-		"SchedulesPath": SchedulesPath, "SchedulePath": SchedulePath("nightly"),
+		"SchedulesPath": SchedulesPath, "SchedulePath": SchedulePath("nightly"), "RetriesPath": RetriesPath,
 		"TokensPath": TokensPath, "AccessPath": AccessPath, "LocksPath": LocksPath, "GroupsPath": GroupsPath,
 	}
 	for _, name := range exportedNames(t) {
