@@ -42,7 +42,7 @@ func (c *Client) Owners(ctx context.Context) (all []owners.State, counted bool, 
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		state := byName[name]
 		state.MaxRunning, state.MaxWaiting = limits[name].Effective(limits[owners.Default])
-		state.Quota = limits[name].EffectiveQuota(limits[owners.Default])
+		state.Quota = owners.EffectiveQuota(limits[name], limits[owners.Default])
 		all = append(all, state)
 	}
 	return all, counted, nil
@@ -92,14 +92,14 @@ func (c *Client) SetOwnerLimits(ctx context.Context, name string, l owners.Limit
 // writeOwnerLimits makes one attempt for SetOwnerLimits. It is idempotent.
 func (c *Client) writeOwnerLimits(ctx context.Context, s *coordinator.Session, name string, l owners.Limits) error {
 	path := owners.Path + "/" + name
-	if l.IsZero() {
+	if l == (owners.Limits{}) {
 		if err := s.Delete(ctx, path, coordinator.AnyVersion); !errors.Is(err, coordinator.ErrNoNode) {
 			return err
 		}
 		return nil
 	}
 	capabilities := []string{owners.Capability}
-	if len(l.Quota) > 0 {
+	if l.Quota != nil {
 		capabilities = append(capabilities, owners.PolicyCapability)
 	}
 	if _, err := c.checkMasterSupports(ctx, s, capabilities); err != nil {

@@ -19,11 +19,11 @@ func (d Direct) SetOwnerLimits(ctx context.Context, name string, l owners.Limits
 	if running, waiting := l.Effective(owners.Limits{}); running < 0 || waiting < 0 {
 		return InvalidError("an owner's limit must not be negative")
 	}
-	if err := CheckQuota(l.Quota); err != nil {
+	if err := CheckQuota(owners.Amounts(l.Quota)); err != nil {
 		return err
 	}
 	err := d.Client.SetOwnerLimits(ctx, name, l)
-	if l.IsZero() {
+	if l == (owners.Limits{}) {
 		return d.audit(ctx, err, "owner reset", name, "")
 	}
 	return d.audit(ctx, err, "owner set", name, settingsText(l))

@@ -47,8 +47,8 @@ func TestUsageDecaysAcrossFailover(t *testing.T) {
 
 func TestQuotaBoundsAllQueuesAndNodes(t *testing.T) {
 	l := newLab(t, gpuNode(16, 8), gpuNode(16, 8))
-	l.b.OwnerSet(owners.Default, owners.Limits{Quota: map[string]int64{task.GPUs: 4}}, 1)
-	l.b.OwnerSet("bob", owners.Limits{Quota: map[string]int64{task.GPUs: 0}}, 1)
+	l.b.OwnerSet(owners.Default, owners.Limits{Quota: &map[string]int64{task.GPUs: 4}}, 1)
+	l.b.OwnerSet("bob", owners.Limits{Quota: &map[string]int64{task.GPUs: 0}}, 1)
 	wide := inQueue("other", gpuJob("ann", 2, 0))
 	wide.Nodes = 2
 	l.wantStarted(true, 0, l.submit(wide, time.Hour), l.submit(gpuJob("bob", 5, 0), day), l.submit(task.Spec{Owner: "ann"}, day))

@@ -24,7 +24,7 @@ func quotaOf(settings map[string]int64) task.Amounts {
 func (c *class) quotaRoom(planned footprint) (units int, resource string) {
 	o, units := c.usage.owner, math.MaxInt32
 	// Running tasks may be waiting for a child, so a child does not wait for their end.
-	yields := o.next != nil && o.next != c && c.reservation == nil && c.depth == 0 && c.priority <= o.next.priority
+	yields := o.next != nil && o.next != c && c.reservation == nil && c.depth == 0 && int64(c.priority) <= o.nextPriority
 	for name, most := range o.quota {
 		need := c.footprint.get(name)
 		if need == 0 {
@@ -76,6 +76,7 @@ func (b *Board) reserveQuotas(starving []candidate) {
 	for _, c := range starving {
 		if o := c.usage.owner; o.next == nil && (previous[c.class] || !c.fitsQuota()) {
 			o.next = c.class
+			o.nextPriority = int64(c.priority) + int64(b.units.waited(c.units.first()).Seconds())/secondsPerPriority
 			b.owners.anyQuotaReserved = true
 		}
 	}

@@ -53,6 +53,8 @@ type taskOwner struct {
 	quota task.Amounts
 	used  footprint // in all queues
 	next  *class    // part of the quota is kept for a unit of this class; may be nil
+
+	nextPriority int64 // the priority of that unit, plus one for each day that it has waited
 }
 
 func newOwnerTable(c *clock, unknown *queue, pools *poolTable) ownerTable {
@@ -150,7 +152,7 @@ func (t *ownerTable) applySettings() {
 func (t *ownerTable) applyLimits(o *taskOwner) {
 	if o.name != "" {
 		o.maxRunning, _ = t.limitsOf(o.name)
-		o.quota = quotaOf(t.settings[o.name].EffectiveQuota(t.defaults))
+		o.quota = quotaOf(owners.Amounts(owners.EffectiveQuota(t.settings[o.name].Limits, t.defaults)))
 	}
 }
 

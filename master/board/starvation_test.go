@@ -48,12 +48,16 @@ func inQueue(queue string, s task.Spec) task.Spec {
 
 // Endless streams of small jobs keep a random cluster with random limits full. Every job that fits must start.
 func TestLongNoFittingTaskStarves(t *testing.T) {
-	for seed := uint64(50); seed < 50+20**labSeeds; seed++ {
+	seeds := []uint64{53, 102} // two limits that never have room together; a quota and a low priority
+	for seed := range 20 * *labSeeds {
+		seeds = append(seeds, seed)
+	}
+	for _, seed := range seeds {
 		r := rand.New(rand.NewPCG(seed, 1))
 		queues := []string{"a", "b"}
 		l := newLab(t, gpuNode(8, 4), gpuNode(8, 4), gpuNode(4+r.IntN(8), r.Int64N(4), queues[r.IntN(2)]))
 		l.b.QueueSet("a", task.Queue{Weight: 1 + r.IntN(5), Most: r.IntN(2) * 5, HalfLife: task.Duration(r.IntN(2)) * task.Duration(week)}, 1)
-		l.b.OwnerSet("user0", owners.Limits{Quota: map[string]int64{task.GPUs: 8}}, 1)
+		l.b.OwnerSet("user0", owners.Limits{Quota: &map[string]int64{task.GPUs: 8}}, 1)
 		l.b.OwnerSet("user1", owners.Limits{MaxRunning: new(r.IntN(5))}, 1)
 		l.b.LimitSet("seat", task.Limit{Most: 4}, 1)
 		randomSpec := func(size int64) task.Spec {

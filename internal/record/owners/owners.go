@@ -32,11 +32,8 @@ type Limits struct {
 	MaxWaiting *int `json:"max_waiting,omitempty"` // The limit on waiting tasks, or 0 for none.
 
 	// The most of each resource that the running tasks may need together, or 0 for no limit. Other resources stay unchanged.
-	Quota map[string]int64 `json:"quota,omitempty"`
+	Quota *map[string]int64 `json:"quota,omitempty"`
 }
-
-// IsZero reports whether no limit is set.
-func (l Limits) IsZero() bool { return l.MaxRunning == nil && l.MaxWaiting == nil && len(l.Quota) == 0 }
 
 // Parse parses the data of an owner's znode. A malformed or negative field is left nil.
 func Parse(data []byte) Limits {
@@ -61,7 +58,7 @@ func (l Limits) Update(old []byte) []byte {
 	if json.Unmarshal(old, &fields) != nil || fields == nil {
 		fields = make(map[string]json.RawMessage)
 	}
-	l.Quota = merged(Parse(old).Quota, l.Quota)
+	l.Quota = NewQuota(merged(Parse(old).Quota, l.Quota))
 	data, _ := json.Marshal(l) // none of these calls can fail
 	_ = json.Unmarshal(data, &fields)
 	data, _ = json.Marshal(fields)
@@ -74,18 +71,33 @@ func (l Limits) Effective(defaults Limits) (running, waiting int) {
 }
 
 // EffectiveQuota returns the resources that have a limit, given the default limits. It is nil if there are none.
-func (l Limits) EffectiveQuota(defaults Limits) map[string]int64 {
+func EffectiveQuota(l, defaults Limits) *map[string]int64 {
 	quota := merged(defaults.Quota, l.Quota)
-	if maps.DeleteFunc(quota, func(_ string, n int64) bool { return n <= 0 }); len(quota) == 0 {
-		return nil
-	}
-	return quota
+	maps.DeleteFunc(quota, func(_ string, n int64) bool { return n <= 0 })
+	return NewQuota(quota)
 }
 
-func merged(base, overrides map[string]int64) map[string]int64 {
+// NewQuota returns the value of a Quota field, which is nil if there are no amounts. The fields are pointers
+// because [Limits] and [State] must stay comparable.
+func NewQuota(amounts map[string]int64) *map[string]int64 {
+	if len(amounts) == 0 {
+		return nil
+	}
+	return &amounts
+}
+
+// Amounts is the inverse of [NewQuota].
+func Amounts(quota *map[string]int64) map[string]int64 {
+	if quota == nil {
+		return nil
+	}
+	return *quota
+}
+
+func merged(base, overrides *map[string]int64) map[string]int64 {
 	all := make(map[string]int64)
-	maps.Copy(all, base)
-	maps.Copy(all, overrides)
+	maps.Copy(all, Amounts(base))
+	maps.Copy(all, Amounts(overrides))
 	return all
 }
 
@@ -103,7 +115,7 @@ type State struct {
 	MaxRunning int `json:"max_running"` // The effective limit on running tasks, or 0 for none.
 	MaxWaiting int `json:"max_waiting"` // The effective limit on waiting tasks, or 0 for none.
 
-	Quota map[string]int64 `json:"quota,omitempty"` // The effective limits on the resources of running tasks.
+	Quota *map[string]int64 `json:"quota,omitempty"` // The effective limits on the resources of running tasks.
 
 	Waiting  int     `json:"waiting"`  // The number of the owner's waiting tasks.
 	Assigned int     `json:"assigned"` // The number of the owner's tasks on workers.

@@ -19,7 +19,7 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{".", "submit worker coordinator access task/... internal/policy/workflow internal/policy/retries internal/store/lookup internal/policy/parent internal/ops/children internal/ops internal/api internal/api/client internal/api/runner", "the library is built on the client and the worker"},
 	{"master/...", "master/... internal/policy/placement " + sharedByRoles, "roles import neither each other nor the server"},
 	{"submit/...", "submit/... internal/security/audit internal/policy/placement " + sharedByRoles, "roles import neither each other nor the server"},
-	{"worker/...", "worker/... internal/store/finish internal/launch/container internal/launch/step internal/store/endpoints " + sharedByRoles, "roles import neither each other nor the server"},
+	{"worker/...", "worker/... internal/policy/placement internal/store/finish internal/launch/container internal/launch/step internal/store/endpoints " + sharedByRoles, "roles import neither each other nor the server"},
 	{"worker/guard", "boottime worker/account", "the task supervisor needs only the clock and Unix accounts"},
 	{"coordinator/...", "coordinator/... task httpguard zkserver/wire", "the coordinator shares only the wire format with the server"},
 	{"internal/ops/...", "internal/ops/... internal/data/inputs internal/security/audit internal/security/auth internal/policy/placement submit/... jobscript taskfile values " + sharedByRoles, "operations are built on the client"},

@@ -97,14 +97,14 @@ func setOwnerLimits(c *cli.Context) error {
 	if l.Quota, err = parseQuota(c.StringSlice("quota")); err != nil {
 		return cmdline.Usagef(c, "--%v", err)
 	}
-	if l.IsZero() {
+	if l == (owners.Limits{}) {
 		return cmdline.Usagef(c, "set needs --max-running or --max-waiting, or a --quota")
 	}
 	return changeOwner(c, l)
 }
 
 // parseQuota parses comma-separated lists of NAME=N.
-func parseQuota(lists []string) (map[string]int64, error) {
+func parseQuota(lists []string) (*map[string]int64, error) {
 	quota := make(map[string]int64)
 	for _, list := range lists {
 		for entry := range strings.SplitSeq(list, ",") {
@@ -119,7 +119,7 @@ func parseQuota(lists []string) (map[string]int64, error) {
 			quota[name] = n
 		}
 	}
-	return quota, ops.CheckQuota(quota)
+	return owners.NewQuota(quota), ops.CheckQuota(quota)
 }
 
 // changeOwner stores the limits of the owner that the command line names, and lists all owners.
@@ -187,7 +187,7 @@ func printOwners(c *cli.Context, client ops.Queue) error {
 		return strconv.Itoa(n)
 	}
 	header := []string{"OWNER", "WAITING", "ASSIGNED", "USAGE", "MAX-RUNNING", "MAX-WAITING"}
-	if slices.ContainsFunc(all, func(o owners.State) bool { return len(o.Quota) > 0 }) {
+	if slices.ContainsFunc(all, func(o owners.State) bool { return o.Quota != nil }) {
 		header = append(header, "QUOTA")
 	}
 	return cmdline.Listing[owners.State]{
@@ -200,7 +200,7 @@ func printOwners(c *cli.Context, client ops.Queue) error {
 			} else if counted {
 				waiting, assigned, usage = strconv.Itoa(o.Waiting), strconv.Itoa(o.Assigned), strconv.FormatFloat(o.Usage, 'f', 1, 64)
 			}
-			quota := cmp.Or(task.Amounts(o.Quota).String(), "none")
+			quota := cmp.Or(task.Amounts(owners.Amounts(o.Quota)).String(), "none")
 			return []string{o.Name, waiting, assigned, usage, limit(o.MaxRunning), limit(o.MaxWaiting), quota}[:len(header)]
 		},
 		ID: func(o owners.State) string { return o.Name },
