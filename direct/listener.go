@@ -77,10 +77,6 @@ func ListenInRange(local, service net.Addr, ports string) (*Listener, error) {
 	if !ok {
 		return nil, fmt.Errorf("direct: %v is not a TCP address", local)
 	}
-	config, fingerprint, err := newKey()
-	if err != nil {
-		return nil, fmt.Errorf("direct: %w", err)
-	}
 	at := &net.TCPAddr{IP: addr.IP, Zone: addr.Zone}
 	if addr.IP.IsLoopback() && listensExternally(service) {
 		at = &net.TCPAddr{}
@@ -90,10 +86,19 @@ func ListenInRange(local, service net.Addr, ports string) (*Listener, error) {
 		return nil, fmt.Errorf("direct: %w", err)
 	}
 	own := &net.TCPAddr{IP: addr.IP, Zone: addr.Zone, Port: ln.Addr().(*net.TCPAddr).Port}
+	return NewListener(ln.(*net.TCPListener), own.String())
+}
+
+// NewListener is like [Listen] for an open port, which it takes over. Other processes reach the port at addr.
+func NewListener(ln *net.TCPListener, addr string) (*Listener, error) {
+	config, fingerprint, err := newKey()
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("direct: %w", err), ln.Close())
+	}
 	secret := make([]byte, secretBytes)
 	_, _ = rand.Read(secret) // never fails
-	l := &Listener{ln: ln.(*net.TCPListener), tls: config, record: task.Direct{
-		Addr: own.String(), Key: fingerprint, Secret: hex.EncodeToString(secret), Stack: stack(),
+	l := &Listener{ln: ln, tls: config, record: task.Direct{
+		Addr: addr, Key: fingerprint, Secret: hex.EncodeToString(secret), Stack: stack(),
 	}}
 	l.ctx, l.stop = context.WithCancel(context.Background())
 	l.wg.Go(l.accept)

@@ -6,7 +6,7 @@ import (
 	"github.com/mwqueue/mw/internal/record/workerhealth"
 )
 
-// findSickWorkers reports the workers that are unhealthy, suspect or quarantined.
+// findSickWorkers reports the workers that are unhealthy, suspect, quarantined or disconnected.
 func findSickWorkers(f *Facts) (found []Finding, known bool) {
 	for _, w := range f.liveWorkers() {
 		do := "repair the machine; the worker gets its share of tasks again as soon as a trial task succeeds there"
@@ -20,5 +20,16 @@ func findSickWorkers(f *Facts) (found []Finding, known bool) {
 		}
 		found = append(found, Finding{About: w.Instance, Text: fmt.Sprintf("%s is %s: %s", w.Instance, w.Health, w.HealthReason), Do: do})
 	}
-	return found, f.Queue != nil
+	if f.Queue == nil {
+		return nil, false
+	}
+	for _, w := range f.Queue.Workers {
+		if w.LostAfter > 0 {
+			found = append(found, Finding{
+				About: w.Instance, Text: fmt.Sprintf("%s is disconnected; tasks that may still run there: %d", w.Instance, len(w.Assigned)),
+				Do: fmt.Sprintf("restore its connection to the servers; after at most %s, its tasks are stopped and reassigned", w.LostAfter),
+			})
+		}
+	}
+	return found, true
 }

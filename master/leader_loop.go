@@ -341,6 +341,7 @@ func (l *leader) logEvents() {
 		e := l.log.Info().Str("worker", name)
 		switch n.Kind {
 		case board.WorkerJoined:
+			delete(l.departures, n.Worker) // a disconnected worker returns under its old name
 			e.Msg("worker joined")
 		case board.WorkerLeft:
 			l.departures.get(n.Worker).left = true

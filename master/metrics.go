@@ -91,11 +91,12 @@ type load struct {
 	hooks            hookhealth.Report
 	backlog          backlog.Record
 	slotsWanted      map[string]int // by queue
+	disconnected     int
 }
 
 func (l *leader) load() load {
 	workers, drained := l.b.Alive()
-	return load{l.b.Loads(), workers, drained, l.b.Sick(), l.b.Counts(), l.b.Hooks(), l.b.Backlog(), l.b.SlotsWanted()}
+	return load{l.b.Loads(), workers, drained, l.b.Sick(), l.b.Counts(), l.b.Hooks(), l.b.Backlog(), l.b.SlotsWanted(), l.b.Disconnected()}
 }
 
 // Metrics returns the handler of GET /metrics. It serves the master's counters in Prometheus format
@@ -150,6 +151,8 @@ func (t *counters) write(p *metrics.Page) (term int32) {
 }
 
 func writeLoad(p *metrics.Page, l load) {
+	p.Metric("mw_tasks_disconnected", metrics.Gauge, "Attempts that stay assigned to disconnected workers until their tolerance ends.")
+	p.Value(float64(l.disconnected))
 	p.Metric("mw_workers", metrics.Gauge, "Registered workers. Only ready workers get their normal share of tasks.")
 	p.Value(float64(l.workers), "state", "ready")
 	p.Value(float64(l.drained), "state", "drained")

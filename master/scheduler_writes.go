@@ -47,6 +47,10 @@ func (w writer) execute(ctx context.Context, moves []board.Move) (out []board.Ou
 	if moves, out, err = w.prepareEdits(ctx, moves); err != nil {
 		return out, err
 	}
+	moves, deferred, err := w.deferShares(ctx, moves)
+	if out = append(out, deferred...); err != nil {
+		return out, err
+	}
 	hooks, err := w.hooksOf(ctx, moves)
 	if err != nil {
 		return out, err
@@ -259,7 +263,11 @@ func (w writer) add(b *batch, i int, m board.Move, now time.Time) {
 		b.add(i, other, coordinator.CheckOp(task.Path(id), coordinator.AnyVersion))
 		b.add(i, createAssignment, w.assignOp(m))
 		for _, worker := range m.Workers {
-			b.add(i, other, createOp(unitPath(worker, m.Unit)+gang.Suffix, gang.Share{Attempt: m.Attempt, First: m.To}.Encode()))
+			share := gang.Share{Attempt: m.Attempt, First: m.To}
+			if m.LostAfter > 0 {
+				share.LostAfter = time.Duration(m.LostAfter).String()
+			}
+			b.add(i, other, createOp(unitPath(worker, m.Unit)+gang.Suffix, share.Encode()))
 		}
 	case board.Reassign:
 		b.add(i, other, takeOps(m, now)...)
@@ -287,7 +295,7 @@ func (w writer) add(b *batch, i int, m board.Move, now time.Time) {
 		b.add(i, other, statusOp(id, task.StatusCancelled))
 		b.completeRequest(i, m)
 	case board.CancelRunning:
-		renamed := task.Assignment{Attempt: m.Attempt, Term: w.term.Number()}
+		renamed := task.Assignment{Attempt: m.Attempt, Term: w.term.Number(), LostAfter: m.LostAfter}
 		b.add(i, other, unassignOp(m), createOp(task.CancelPath(m.From, id), renamed.Encode()))
 	case board.CancelLost:
 		m.Outcome = task.OutcomeCancelled
@@ -334,7 +342,7 @@ func (b *batch) completeRequest(i int, m board.Move) {
 
 func (w writer) assignOp(m board.Move) coordinator.Op {
 	a := task.Assignment{Attempt: m.Attempt, Term: w.term.Number(), Lost: m.Lost, Waited: m.Waited, Safeguards: m.Safeguards, Nodes: strings.Join(m.Workers, " "), Spec: m.Spec}
-	a.Timeout = m.Timeout
+	a.Timeout, a.LostAfter = m.Timeout, m.LostAfter
 	if m.Outcome != "" { // m.Attempt is the attempt that has ended, so assign the next attempt
 		a.Attempt++
 	}
@@ -356,6 +364,9 @@ func takeOps(m board.Move, now time.Time) []coordinator.Op {
 }
 
 func unassignOp(m board.Move) coordinator.Op {
+	if m.Disconnected && m.LostAfter > 0 { // fails if the worker has returned
+		return coordinator.DeleteOp(fromPath(m), m.Version)
+	}
 	return deleteOp(fromPath(m))
 }
 

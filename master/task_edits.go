@@ -57,6 +57,11 @@ func (w writer) readSpecs(ctx context.Context, moves []board.Move) ([]coordinato
 	for i, m := range moves {
 		paths[i] = task.Path(m.Unit.ID())
 	}
+	return w.readAll(ctx, paths)
+}
+
+// readAll reads znodes, and retries temporary errors.
+func (w writer) readAll(ctx context.Context, paths []string) ([]coordinator.Got, error) {
 	var pause coordinator.Backoff
 	for {
 		specs := w.s.GetEach(ctx, paths)
@@ -65,7 +70,7 @@ func (w writer) readSpecs(ctx context.Context, moves []board.Move) ([]coordinato
 			return specs, nil
 		}
 		if err := specs[at].Err; !errors.Is(err, coordinator.ErrNoServer) && !errors.Is(err, coordinator.ErrTryLater) {
-			return nil, fmt.Errorf("read a task in order to edit it: %w", err)
+			return nil, fmt.Errorf("read %s: %w", paths[at], err)
 		}
 		if err := pause.Wait(ctx); err != nil {
 			return nil, err

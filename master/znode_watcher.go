@@ -119,9 +119,12 @@ func (jobs childJobs) stop(names []string) {
 
 // watchRegistrations reports the workers, their registrations and their deaths.
 func (f *watcher) watchRegistrations(ctx context.Context) {
-	monitors := make(childJobs)
+	monitors, created := make(childJobs), make(map[string]int64)
 	f.s.WatchDirectory(ctx, coordinator.Directory{Path: task.WorkersPath, Data: true}, func(u coordinator.DirectoryUpdate) {
 		monitors.stop(u.Removed)
+		for _, name := range u.Removed {
+			delete(created, name)
+		}
 		f.send(ctx, func(b *board.Board) {
 			if c := u.Listing; c != nil {
 				b.RootListed(task.WorkersPath, c.Stat.Czxid)
@@ -133,9 +136,11 @@ func (f *watcher) watchRegistrations(ctx context.Context) {
 		})
 		for i := range u.Data {
 			name := u.Data[i].Name
-			if monitors[name] != nil {
+			if monitors[name] != nil && created[name] == u.Data[i].Stat.Czxid {
 				continue
 			}
+			monitors.stop([]string{name}) // A reloaded worker replaces its registration, and has a new key.
+			created[name] = u.Data[i].Stat.Czxid
 			if at := task.ParseRegistration(u.Data[i].Bytes).Direct; at != (task.Direct{}) {
 				monitors.start(ctx, &f.wg, name, func(ctx context.Context) {
 					if f.dead(ctx, name, at) == nil {

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -30,7 +31,7 @@ var (
 )
 
 // While tasks run, random processes are repeatedly killed with SIGKILL or paused until their
-// sessions expire, and random workers break. No task may be lost, be recorded twice or run in two places concurrently, and
+// sessions expire, and random workers break or reload. No task may be lost, be recorded twice or run in two places concurrently, and
 // every final state must be correct.
 func TestLongChaos(t *testing.T) {
 	if testing.Short() {
@@ -117,8 +118,11 @@ func (c *chaos) injectFaults(ctx context.Context) error {
 		if !c.pause(ctx, 300*time.Millisecond, 1500*time.Millisecond) {
 			return nil
 		}
-		var err error
-		switch k := c.rng.IntN(14); {
+		err := c.reload(ctx, pick(c.rng, c.workers)) // The next fault may hit the reload.
+		if err != nil {
+			return err
+		}
+		switch k := c.rng.IntN(15); {
 		case k < 4:
 			err = c.restart(ctx, "kill worker", pick(c.rng, c.workers))
 		case k < 6:
@@ -133,6 +137,8 @@ func (c *chaos) injectFaults(ctx context.Context) error {
 			err = c.freeze(ctx, "pause master", pick(c.rng, c.masters))
 		case k < 11:
 			err = c.drain(ctx, pick(c.rng, c.workers))
+		case k < 12:
+			err = c.freeze(ctx, "pause worker", pick(c.rng, c.workers))
 		default:
 			err = c.sicken(ctx, pick(c.rng, c.workers))
 		}
@@ -177,6 +183,16 @@ func (c *chaos) freeze(ctx context.Context, fault string, p *mwtest.Process) err
 	}
 	c.pause(ctx, c.cluster.SessionTimeout(), 2*c.cluster.SessionTimeout())
 	return p.Resume()
+}
+
+// reload makes a worker execute its program again and adopt its commands.
+func (c *chaos) reload(ctx context.Context, p *mwtest.Process) error {
+	workers, _ := c.client.Workers(ctx)
+	if !slices.ContainsFunc(workers, func(w submit.Worker) bool { return w.PID == p.PID() }) {
+		return nil // the process may not have installed its signal handler yet
+	}
+	c.recordFault("reload worker", p)
+	return p.Signal(syscall.SIGUSR2)
 }
 
 // drain drains a worker, so that it hands back its tasks, and undrains it after a short delay.
@@ -273,6 +289,9 @@ func (c *chaos) spec(i int, before task.ID) task.Spec {
 		Shell: fmt.Sprintf("exec 9>%s; flock -n 9", file("lock", i)) + wrong +
 			fmt.Sprintf("sleep 0.%02d; echo out-%d; touch %s; exit %d", i%47, i, file("ended", i), wantExit(i)),
 		Priority: i % 7,
+	}
+	if i%3 == 0 { // Some pauses are shorter than this tolerance, and some are longer.
+		spec.LostAfter, spec.Grace = task.Duration(c.cluster.SessionTimeout()), task.Duration(100*time.Millisecond)
 	}
 	switch i % 10 {
 	case 1:

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/record/backlog"
 	"github.com/mwqueue/mw/internal/record/bulk"
 	"github.com/mwqueue/mw/task"
@@ -51,6 +52,9 @@ func (c *Client) EditMany(ctx context.Context, ids []task.ID, e task.Edit, answe
 	specs := make([]task.Spec, len(parts))
 	// The master must also support the settings that the edit adds.
 	requires := e.Settings(task.Spec{Requires: []string{bulk.Capability, task.ControlEdit}}).WithRequires().Requires
+	if e.Extended {
+		requires = append(requires, placement.ToleranceCapability)
+	}
 	for i, part := range parts {
 		specs[i] = task.Spec{Control: task.ControlEdit, Payload: bulk.EditPayload(part, e), Requires: requires}
 	}

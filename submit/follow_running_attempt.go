@@ -27,6 +27,8 @@ type Current struct {
 	// Cancelled is when the task was cancelled, by the service's clock. If it is set, the worker is
 	// stopping the attempt.
 	Cancelled time.Time
+
+	LostAfter time.Duration // the attempt's disconnection tolerance
 }
 
 // Current returns the attempt that is assigned to a worker. It returns the zero value if the task

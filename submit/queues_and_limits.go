@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/record/backlog"
 	"github.com/mwqueue/mw/internal/record/owners"
 	"github.com/mwqueue/mw/task"
@@ -80,6 +81,9 @@ func (c *Client) SetQueue(ctx context.Context, name string, change func(*task.Qu
 	}
 	if probe.DefaultTimeout > 0 || probe.MaxTimeout > 0 || probe.HalfLife > 0 || probe.Preemptible {
 		capabilities = append(slices.Clip(capabilities), owners.PolicyCapability)
+	}
+	if probe.LostAfter > 0 {
+		capabilities = append(slices.Clip(capabilities), placement.ToleranceCapability)
 	}
 	noting := func(q *task.Queue) {
 		old := *q

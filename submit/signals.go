@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/record/signals"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
@@ -33,10 +34,18 @@ const (
 // number of commands that it reached. If positions is not empty, it selects elements of an array.
 // The method is for mw's own packages.
 func (c *Client) SignalCommands(ctx context.Context, id task.ID, positions []array.Range, action signals.Action) (reached int, err error) {
+	if reached, err = c.requestFromWorkers(ctx, id, positions, signals.Request{Action: action}); err != nil {
+		err = fmt.Errorf("submit: %s: %w", id, err)
+	}
+	return reached, err
+}
+
+// requestFromWorkers sends the action or timeout of a request to the task's workers.
+func (c *Client) requestFromWorkers(ctx context.Context, id task.ID, positions []array.Range, r signals.Request) (reached int, err error) {
 	for try := 1; err == nil; try++ {
 		var requests map[string]signals.Request
 		if err = c.withSession(ctx, func(s *coordinator.Session) (err error) {
-			requests, err = c.signalRequests(ctx, s, id, positions, action)
+			requests, err = c.signalRequests(ctx, s, id, positions, r)
 			return err
 		}); err != nil {
 			break
@@ -48,14 +57,11 @@ func (c *Client) SignalCommands(ctx context.Context, id task.ID, positions []arr
 			err = ctxtime.Sleep(ctx, signalPause)
 		}
 	}
-	if err != nil {
-		return reached, fmt.Errorf("submit: %s: %w", id, err)
-	}
-	return reached, nil
+	return reached, err
 }
 
 // signalRequests returns one request for each worker instance that holds a selected part of the task.
-func (c *Client) signalRequests(ctx context.Context, s *coordinator.Session, id task.ID, positions []array.Range, action signals.Action) (map[string]signals.Request, error) {
+func (c *Client) signalRequests(ctx context.Context, s *coordinator.Session, id task.ID, positions []array.Range, r signals.Request) (map[string]signals.Request, error) {
 	workers, err := taskstore.BusyWorkers(ctx, s, c.master.holders, id)
 	holders := make(map[task.ID]string)
 	for _, w := range workers {
@@ -78,7 +84,8 @@ func (c *Client) signalRequests(ctx context.Context, s *coordinator.Session, id 
 		}
 		if name == id && (len(positions) == 0 || len(selected) > 0) {
 			requests[instance] = signals.Request{
-				ID: uuid.NewString(), Task: string(id), Action: action, Positions: append(requests[instance].Positions, selected...),
+				ID: uuid.NewString(), Task: string(id), Action: r.Action, Timeout: r.Timeout,
+				Positions: append(requests[instance].Positions, selected...),
 			}
 		}
 	}
@@ -111,7 +118,7 @@ func (c *Client) askWorkerToSignal(ctx context.Context, instance string, r signa
 	defer cancel()
 	stored := false
 	err = c.withSession(waiting, func(s *coordinator.Session) error {
-		if err := checkWorkerSignals(waiting, s, instance); err != nil {
+		if err := checkWorkerSignals(waiting, s, instance, r); err != nil {
 			return err
 		}
 		if !stored {
@@ -150,8 +157,16 @@ func (c *Client) askWorkerToSignal(ctx context.Context, instance string, r signa
 	return answer, err
 }
 
-func checkWorkerSignals(ctx context.Context, s *coordinator.Session, instance string) error {
+func checkWorkerSignals(ctx context.Context, s *coordinator.Session, instance string, r signals.Request) error {
 	data, _, err := s.Get(ctx, task.WorkerPath(instance))
+	if errors.Is(err, coordinator.ErrNoNode) {
+		if names, _ := children(ctx, s, task.AssignmentsPath(instance)); readTolerance(ctx, s, instance, names) > 0 {
+			return fmt.Errorf("%w: the worker %s is disconnected; try again when it has returned", signals.ErrRefused, instance)
+		}
+	}
+	if err == nil && r.Timeout != nil && !slices.Contains(task.ParseRegistration(data).Knows, placement.ToleranceCapability) {
+		return fmt.Errorf("%w: the worker %s cannot extend time limits; it is an older version or a remote worker", signals.ErrRefused, instance)
+	}
 	if err == nil && !slices.Contains(task.ParseRegistration(data).Knows, signals.Capability) {
 		return fmt.Errorf("%w: the worker %s does not support signals; it is an older version or a remote worker", signals.ErrRefused, instance)
 	}

@@ -43,6 +43,9 @@ type Worker struct {
 	// Health is "unhealthy", "suspect" or "quarantined" if the worker does not get its normal share
 	// of tasks, and "" otherwise. HealthReason gives the cause.
 	Health, HealthReason string
+
+	// LostAfter is set if the worker is disconnected. It is the longest tolerance of its tasks.
+	LostAfter time.Duration
 }
 
 // acceptsTasks reports whether the worker can be assigned new tasks.
@@ -97,6 +100,9 @@ func readWorker(ctx context.Context, s *coordinator.Session, instance string) (W
 	state, since, err := taskstore.ReadWorker(ctx, s, instance)
 	w := newWorker(state)
 	w.Since = since
+	if !w.Alive {
+		w.LostAfter = readTolerance(ctx, s, instance, state.Units)
+	}
 	return w, err
 }
 

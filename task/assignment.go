@@ -44,6 +44,9 @@ type Assignment struct {
 	// Timeout is the time limit that the task's queue imposes. It applies unless the spec has a shorter timeout.
 	Timeout Duration `json:"timeout,omitzero"`
 
+	// LostAfter is the disconnection tolerance that both the master and the worker apply; see [Spec].LostAfter.
+	LostAfter Duration `json:"lost_after,omitzero"`
+
 	// Spec is a copy of the task's spec, which saves the worker a read. It may be empty; see
 	// [InlineSpec].
 	Spec Inline `json:"spec,omitempty"`
@@ -128,6 +131,9 @@ func (a Assignment) Encode() []byte {
 	o.text("nodes", a.Nodes)
 	if a.Timeout != 0 {
 		o.raw("timeout", encodeJSON(a.Timeout))
+	}
+	if a.LostAfter != 0 {
+		o.raw("lost_after", encodeJSON(a.LostAfter))
 	}
 	switch {
 	case a.Spec == "":

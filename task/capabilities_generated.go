@@ -37,6 +37,7 @@ var fieldCapabilities = [...]string{
 	"placeholders",
 	"workflow",
 	"held_with",
+	"lost_after",
 }
 
 // requireForFields adds the capabilities that the spec's fields need.
@@ -127,5 +128,8 @@ func (s *Spec) requireForFields() {
 	}
 	if s.HeldWith != "" || s.Control == ControlStart {
 		s.require("held_with")
+	}
+	if s.LostAfter > 0 {
+		s.require("lost_after")
 	}
 }

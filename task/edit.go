@@ -27,6 +27,9 @@ type Edit struct {
 	On      map[string]string `json:"on,omitempty"`      // replaces the values of these worker labels
 	Without []string          `json:"without,omitempty"` // removes the resources and worker labels with these names
 	Timeout *Duration         `json:"timeout,omitempty"` // 0 removes the timeout
+
+	// Extended is true if the workers of a running task have already applied the timeout, so that the master may store it.
+	Extended bool `json:"-"`
 }
 
 // Edited is the record that edits leave in a spec.

@@ -47,6 +47,7 @@ type Queue struct {
 	DefaultTimeout Duration `json:"default_timeout,omitzero"` // time limit of the tasks without a timeout; 0 means the maximum
 	MaxTimeout     Duration `json:"max_timeout,omitzero"`     // tasks with a longer timeout do not start; 0 means no limit
 	HalfLife       Duration `json:"half_life,omitzero"`       // half-life of the owners' past usage; 0 means about 3.5 minutes
+	LostAfter      Duration `json:"lost_after,omitzero"`      // default disconnection tolerance of commands
 	Preemptible    bool     `json:"preemptible,omitempty"`    // running commands are requeued for the tasks of other queues
 }
 
@@ -61,13 +62,14 @@ func ParseQueue(data []byte) Queue {
 	q := unmarshal[Queue](data)
 	q.Most, q.MaxWaiting, q.MaxWaitingBytes = max(0, q.Most), max(0, q.MaxWaiting), max(0, q.MaxWaitingBytes)
 	q.DefaultTimeout, q.MaxTimeout, q.HalfLife = max(0, q.DefaultTimeout), max(0, q.MaxTimeout), max(0, q.HalfLife)
+	q.LostAfter = min(max(0, q.LostAfter), Duration(MaxLostAfter))
 	return q
 }
 
 // Update encodes q for [ParseQueue], preserving any unknown fields of the old data.
 func (q Queue) Update(old []byte) []byte {
 	return updateJSON(old, q, "weight", "most", "paused", "max_waiting", "max_waiting_bytes",
-		"default_timeout", "max_timeout", "half_life", "preemptible")
+		"default_timeout", "max_timeout", "half_life", "lost_after", "preemptible")
 }
 
 // QueueState is a queue's settings together with its task counts, as reported by the master.

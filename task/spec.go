@@ -170,6 +170,10 @@ type Spec struct {
 	// [MaxGrace]. Default: the worker's setting.
 	Grace Duration `json:"grace,omitzero"`
 
+	// LostAfter is the disconnection tolerance: how long the command may keep running after its worker has lost
+	// its session. 0 selects the default of the task's queue.
+	LostAfter Duration `json:"lost_after,omitzero"`
+
 	// Signal, if set, is sent to the command before it reaches Timeout or Expire.
 	Signal *Signal `json:"signal,omitempty"`
 
@@ -226,6 +230,9 @@ const MaxDepth = 16
 // MaxGrace is the maximum [Spec].Grace. The limit exists because a stopping worker waits for the
 // grace periods of its tasks.
 const MaxGrace = time.Hour
+
+// MaxLostAfter is the longest disconnection tolerance.
+const MaxLostAfter = 30 * 24 * time.Hour
 
 // ParseSpec parses the data of a task's znode. Data that is not a JSON object becomes the Shell
 // command, so that tasks can be typed into a ZooKeeper client. ParseSpec returns an error if a JSON
@@ -336,6 +343,8 @@ func (s Spec) Validate() error {
 		return errors.New("task: spec: key_for is negative")
 	case s.Grace < 0 || time.Duration(s.Grace) > MaxGrace:
 		return fmt.Errorf("task: spec: grace is %s, must be from 0 to %s", time.Duration(s.Grace), MaxGrace)
+	case s.LostAfter < 0 || time.Duration(s.LostAfter) > MaxLostAfter:
+		return fmt.Errorf("task: spec: lost_after is %s, must be from 0 to %s", time.Duration(s.LostAfter), MaxLostAfter)
 	case s.AtMostOnce && s.Retries > 0:
 		return errors.New("task: spec: an at-most-once task cannot have retries")
 	case s.Expire < 0:

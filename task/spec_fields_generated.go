@@ -64,6 +64,7 @@ func (s *Spec) isSimple() bool {
 		s.FailOn == nil &&
 		!s.AtMostOnce &&
 		s.Grace == 0 &&
+		s.LostAfter == 0 &&
 		s.OnFailure == nil &&
 		s.OnSuccess == nil &&
 		s.Webhook == ""

@@ -86,7 +86,7 @@ type assignmentClient interface {
 // master uses this mark. markStarted blocks until the write succeeds. If it returns an error, the
 // attempt must not start.
 func markStarted(ctx context.Context, s assignmentClient, a *attempt) error {
-	if !a.assigned.Marked() && !a.spec.AtMostOnce {
+	if !a.assigned.Marked() && !a.spec.AtMostOnce || a.adopted != nil {
 		return nil
 	}
 	started := a.assigned

@@ -136,7 +136,7 @@ func (r reader) advance(ctx context.Context, readings []*pendingRead) (left []*p
 // attempt, with the attempt's fault field set, so that the reason is recorded.
 func (r reader) onAssignment(g *pendingRead, got coordinator.Got) error {
 	id := g.assignment.task
-	elements, _, isUnit := array.ParseUnit(string(id))
+	_, _, isUnit := array.ParseUnit(string(id))
 	switch {
 	case errors.Is(got.Err, coordinator.ErrNoNode) && (isUnit || isShareName(string(id))):
 		return nil
@@ -146,17 +146,7 @@ func (r reader) onAssignment(g *pendingRead, got coordinator.Got) error {
 	case got.Err != nil:
 		return got.Err
 	}
-	a := &attempt{
-		instance: r.instance, tree: r.tree, lease: r.lease, task: id, fence: got.Stat.Czxid, assigned: task.ParseAssignment(got.Bytes), readAt: time.Now(),
-	}
-	if isUnit {
-		a.task = elements.Task.TaskID()
-		a.unit = &unit{assigned: turns.Assigned{Unit: elements, Instance: r.instance, Tree: r.tree, Record: array.ParseAssignment(got.Bytes), Fence: a.fence}}
-		a.unit.assigned.Data = string(got.Bytes)
-	}
-	if of, isShare := gang.CutShare(string(id)); isShare {
-		a.task, a.isShare, a.first = task.ID(of), true, gang.ParseShare(got.Bytes).First
-	}
+	a := r.newAttempt(id, got.Bytes, got.Stat.Czxid)
 	g.attempt, g.created = a, got.Stat.Ctime
 	if a.assigned.Spec != "" {
 		a.spec, a.fault = parseSpec([]byte(a.assigned.Spec), isUnit, nil)
@@ -167,6 +157,22 @@ func (r reader) onAssignment(g *pendingRead, got coordinator.Got) error {
 	}
 	g.next(coordinator.ReadData(task.Path(a.task)), reader.onTask)
 	return nil
+}
+
+// newAttempt returns the attempt for an assignment's name, data and creation zxid.
+func (r reader) newAttempt(id task.ID, data []byte, fence int64) *attempt {
+	a := &attempt{
+		instance: r.instance, tree: r.tree, lease: r.lease, task: id, fence: fence, assigned: task.ParseAssignment(data), readAt: time.Now(),
+	}
+	if elements, _, isUnit := array.ParseUnit(string(id)); isUnit {
+		a.task = elements.Task.TaskID()
+		a.unit = &unit{assigned: turns.Assigned{Unit: elements, Instance: r.instance, Tree: r.tree, Record: array.ParseAssignment(data), Fence: a.fence}}
+		a.unit.assigned.Data = string(data)
+	}
+	if of, isShare := gang.CutShare(string(id)); isShare {
+		a.task, a.isShare, a.first = task.ID(of), true, gang.ParseShare(data).First
+	}
+	return a
 }
 
 // onCancelMarker handles the result of reading the cancel marker. The master renames an assignment
@@ -201,10 +207,7 @@ func (r reader) onTask(g *pendingRead, got coordinator.Got) error {
 func (r reader) resolveNumber(g *pendingRead) error {
 	a := g.attempt
 	if a.unit != nil {
-		a.unit.assigned.Once = a.spec.AtMostOnce
-		if a.spec.Array != nil {
-			a.unit.assigned.MaxFails = a.spec.Array.MaxFails
-		}
+		a.unit.applySpec(&a.spec)
 		return nil
 	}
 	if a.number = a.assigned.Attempt; a.number <= 0 || a.number > task.MaxAttempts { // an assignment that was created by hand

@@ -184,6 +184,8 @@ type Config struct {
 
 	// Log receives messages for operators. The zero Logger is silent.
 	Log zerolog.Logger
+
+	previous *savedWorker // set by New after a reload
 }
 
 const defaultListen = "127.0.0.1:0"

@@ -68,18 +68,22 @@ func openDirectory(cfg Config, runAs *account.Account) (*directory, error) {
 		return nil, err
 	}
 	d := &directory{path: cfg.Dir, log: cfg.Log, runAs: runAs}
+	if s := cfg.previous; s != nil { // The processes and scratch directories belong to adopted commands.
+		d.lock, d.instances, d.pool.created = s.Lock.File(filepath.Join(d.path, "lock")), s.Instances, s.Scratches
+		d.afterDirs.Store(s.AfterDirs)
+	}
 	err := d.makeAndLock()
 	if err == nil {
 		err = d.openOutputs(cfg)
 	}
-	if err == nil {
+	if err == nil && cfg.previous == nil {
 		err = d.killOrphans()
+		d.clearScratch()
 	}
 	if err != nil {
 		d.close()
 		return nil, fmt.Errorf("worker: %w", err)
 	}
-	d.clearScratch()
 	return d, nil
 }
 

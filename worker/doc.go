@@ -44,6 +44,9 @@
 // when the worker exits, when the worker requests it, and when their lease expires. The lease
 // expires 0.6 session timeouts after the last request that ZooKeeper answered.
 //
+// The exception is a command with a disconnection tolerance, for which the master waits as well; see
+// disconnection.go and rejoin.go. A reload replaces the worker's program and keeps all commands; see reload.go.
+//
 // Masters detect a dead worker when its port for direct connections closes. The guard and the
 // sentinel also hold that port open, so the commands are dead before it closes.
 //
@@ -90,7 +93,7 @@
 // After "mw drain", the worker stays registered but receives no new tasks. Tasks that are still
 // running at the drain deadline are interrupted.
 //
-// When the session is lost, the guard kills every command, and handlers' contexts are cancelled.
+// When the session is lost, the guard kills every command without a tolerance, and handlers' contexts are cancelled.
 // The worker registers again and records its attempts as interrupted, unless the master has already
 // moved their tasks.
 //

@@ -16,18 +16,20 @@ type elementSlots struct {
 	taken map[task.ID][]int
 }
 
-// take returns the lowest number, starting at 1, that no other running unit of the array holds.
-func (s *elementSlots) take(id task.ID) (slot int, release func()) {
+// take returns the lowest number, from max(1, least) on, that no other running unit of the array holds.
+func (s *elementSlots) take(id task.ID, least int) (slot int, release func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.taken == nil {
 		s.taken = make(map[task.ID][]int)
 	}
-	for slot < len(s.taken[id]) && s.taken[id][slot] == slot+1 {
-		slot++
+	slot = max(1, least)
+	at, _ := slices.BinarySearch(s.taken[id], slot)
+	for at < len(s.taken[id]) && s.taken[id][at] == slot {
+		at, slot = at+1, slot+1
 	}
-	s.taken[id] = slices.Insert(s.taken[id], slot, slot+1)
-	return slot + 1, func() {
+	s.taken[id] = slices.Insert(s.taken[id], at, slot)
+	return slot, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.taken[id] = slices.DeleteFunc(s.taken[id], func(n int) bool { return n == slot }); len(s.taken[id]) == 0 {

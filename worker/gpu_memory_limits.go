@@ -46,6 +46,9 @@ func (c Config) openCgroups() *cgroup.Tree {
 	}
 	var tree *cgroup.Tree
 	owner, err := output.Identify(c.Dir)
+	if err == nil && c.previous != nil {
+		return cgroup.Adopt(c.previous.Cgroups, owner)
+	}
 	if err == nil {
 		tree, err = cgroup.Open("/", owner)
 	}

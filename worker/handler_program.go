@@ -51,7 +51,7 @@ func (w *Worker) isFunction(s *task.Spec) bool {
 func (w *Worker) runProgram(live, ctx context.Context, a *attempt, deadline time.Time) (task.Attempt, error) {
 	program := w.cfg.Programs[a.spec.Handler]
 	// The program became unusable after start-up. Another worker may be able to run the task.
-	if err := checkExecutable(nil, program); err != nil {
+	if err := checkExecutable(nil, program); err != nil && a.adopted == nil {
 		return task.Attempt{}, fmt.Errorf("handler %s: %s", a.spec.Handler, err.Error())
 	}
 	command := *a

@@ -20,8 +20,8 @@ import (
 var jobCommands = []string{"srun", "scontrol", "sbatch", "squeue", "sacct", "scancel", "sinfo"}
 
 // prepareJob equips an attempt whose spec has nodes to run steps; see package step. It returns a copy
-// of the attempt with the command, variables and PATH to use, and a function that removes the job's files.
-func (w *Worker) prepareJob(original *attempt, dir string) (a *attempt, remove func(), err error) {
+// of the attempt with the command, variables and PATH to use, and the directory of the job's files.
+func (w *Worker) prepareJob(original *attempt, dir string) (a *attempt, files *scratch, err error) {
 	if len(w.cfg.Guard) == 0 {
 		return nil, nil, errNoGuard
 	}
@@ -47,7 +47,7 @@ func (w *Worker) prepareJob(original *attempt, dir string) (a *attempt, remove f
 		a.spec.Shell, a.spec.Argv, a.spec.Env[step.AgentVariable] = "", w.cfg.Guard, "1"
 	}
 
-	files, err := w.dir.takeScratch(a.runAs())
+	files, err = w.dir.takeScratch(a.runAs())
 	if err != nil {
 		return nil, nil, err
 	}
@@ -56,7 +56,7 @@ func (w *Worker) prepareJob(original *attempt, dir string) (a *attempt, remove f
 		w.dir.returnScratch(files)
 		return nil, nil, err
 	}
-	return a, func() { w.dir.returnScratch(files) }, nil
+	return a, files, nil
 }
 
 // interactiveCommand returns the command line that the agent of an interactive task runs.

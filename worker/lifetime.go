@@ -37,7 +37,9 @@ func (l *lifetime) begin(cfg *Config) {
 	if cfg.IdleTimeout > 0 || cfg.Ticket != "" {
 		l.drain = make(chan struct{})
 	}
-	if cfg.TimeLimit > 0 {
+	if s := cfg.previous; s != nil {
+		l.deadline, l.exitBy, l.maxGrace = s.Deadline, s.ExitBy, s.MaxGrace
+	} else if cfg.TimeLimit > 0 {
 		end, shutdown := time.Now().Add(cfg.TimeLimit), allocation.ShutdownTime(cfg.TimeLimit, cfg.StopGrace)
 		l.deadline, l.exitBy, l.maxGrace = end.Add(-shutdown), end.Add(-shutdown/10), max(shutdown/2, shutdown-30*time.Second)
 	}

@@ -119,6 +119,8 @@ func (w *Worker) Metrics() http.Handler {
 	return metrics.Handler(func(_ context.Context, p *metrics.Page) {
 		w.stats.write(p)
 		w.blobs.writeMetrics(p)
+		p.Metric("mw_worker_disconnected_tasks", metrics.Gauge, "Attempts that the worker keeps while it has no session.")
+		p.Value(float64(w.disconnected.Load()))
 		certexpiry.WriteMetrics(p, w.cfg.KeyFile, w.cfg.CertFile)
 		procmetrics.Write(p)
 	})

@@ -16,7 +16,6 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/record/gang"
-	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 	"github.com/mwqueue/mw/task"
 )
@@ -125,6 +124,9 @@ func withFarewell(live context.Context, grace time.Duration) (context.Context, f
 
 // gatherNodes waits until all members are ready, and sets a.job.Nodes.
 func (a *attempt) gatherNodes(ctx context.Context, members []*member) error {
+	if a.adopted != nil {
+		return nil
+	}
 	reads := []coordinator.Read{coordinator.ReadData(task.WorkerPath(a.instance))}
 	for _, m := range members {
 		select {
@@ -149,11 +151,14 @@ func (a *attempt) gatherNodes(ctx context.Context, members []*member) error {
 // watch sends the launcher's key to the member, and follows its share until it has ended or ctx is done.
 func (m *member) watch(ctx context.Context, a *attempt) {
 	defer close(m.ended)
-	err := updateShare(ctx, a, m.path, func(s *gang.Share) { s.LauncherKey = a.job.Key.Public() })
+	var err error
+	if a.adopted == nil {
+		err = updateShare(ctx, a, m.path, func(s *gang.Share) { s.LauncherKey = a.job.Key.Public() })
+	}
 	if err == nil {
 		err = followUntil(ctx, a, m.path, func(data []byte) bool {
 			if m.last = gang.ParseShare(data); m.last.AgentKey != "" && m.endpoint.Key == "" {
-				m.endpoint = step.Endpoint{Addrs: m.last.Addrs, Key: m.last.AgentKey}
+				m.endpoint = step.Endpoint{Addrs: m.last.Addrs, Key: m.last.AgentKey, Supervised: true}
 				close(m.ready)
 			}
 			return m.last.End != ""
@@ -179,40 +184,45 @@ func sharePath(instance string, id task.ID) string {
 func followUntil(ctx context.Context, a *attempt, path string, done func(data []byte) bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	for d := range a.session.FollowData(ctx, path) {
-		if !d.Exists || d.Stat.Czxid != a.fence {
-			if isGone(ctx, a, path) { // A shared watch may first deliver the state of an earlier attempt.
-				return ErrMoved
+	return a.sessions.retry(ctx, func(s *coordinator.Session) error {
+		for d := range s.FollowData(ctx, path) {
+			if !d.Exists || d.Stat.Czxid != a.fence {
+				if isGone(ctx, a, path) { // A shared watch may first deliver the state of an earlier attempt.
+					return ErrMoved
+				}
+			} else if done(d.Bytes) {
+				return nil
 			}
-		} else if done(d.Bytes) {
-			return nil
 		}
-	}
-	return cmp.Or(context.Cause(ctx), coordinator.ErrSessionLost)
+		return cmp.Or(context.Cause(ctx), coordinator.ErrSessionLost)
+	})
 }
 
-// isGone reports whether one of the attempt's znodes has been deleted. An error counts as a deletion.
+// isGone reports whether one of the attempt's znodes has been deleted. A lasting error counts as a deletion.
 func isGone(ctx context.Context, a *attempt, path string) bool {
-	stat, exists, err := a.session.Exists(ctx, path)
-	return err != nil || !exists || stat.Czxid != a.fence
+	return a.sessions.retry(ctx, func(s *coordinator.Session) error {
+		stat, exists, err := s.Exists(ctx, path)
+		if err == nil && (!exists || stat.Czxid != a.fence) {
+			return ErrMoved
+		}
+		return err
+	}) != nil
 }
 
 // updateShare changes the record of a share. It returns ErrMoved if the share is gone.
 func updateShare(ctx context.Context, a *attempt, path string, change func(*gang.Share)) error {
-	for pause := (coordinator.Backoff{First: minBackoff, Most: maxBackoff}); ; {
-		data, stat, err := a.session.Get(ctx, path)
+	return a.sessions.retry(ctx, func(session *coordinator.Session) error {
+		data, stat, err := session.Get(ctx, path)
 		if errors.Is(err, coordinator.ErrNoNode) || err == nil && stat.Czxid != a.fence {
 			return ErrMoved
 		}
 		if err == nil {
 			s := gang.ParseShare(data)
 			change(&s)
-			_, err = a.session.Set(ctx, path, jsonfields.KeepUnknown[gang.Share](data, s.Encode()), stat.Version)
+			_, err = session.Set(ctx, path, jsonfields.KeepUnknown[gang.Share](data, s.Encode()), stat.Version)
 		}
-		if !errors.Is(err, coordinator.ErrBadVersion) && (!attempts.IsTemporary(err) || pause.Wait(ctx) != nil) {
-			return err
-		}
-	}
+		return err
+	})
 }
 
 // errShareEnded is the cause with which a further worker stops its agent when the attempt is over.
@@ -246,10 +256,16 @@ func (w *Worker) runShare(ctx context.Context, a *attempt) (fault error) {
 	})
 
 	var r task.Attempt
-	select {
-	case key := <-launcherKey:
-		r, fault = w.runAgent(running, a, key)
-	case <-running.Done():
+	if a.adopted != nil {
+		r, fault = w.runCommand(running, running, a, time.Time{})
+		w.dir.removeResults(a)
+		a.progress.End()
+	} else {
+		select {
+		case key := <-launcherKey:
+			r, fault = w.runAgent(running, a, key)
+		case <-running.Done():
+		}
 	}
 	if w.noteOutage(fault) {
 		fault = nil
@@ -294,11 +310,8 @@ func (w *Worker) runAgent(ctx context.Context, a *attempt, launcherKey string) (
 	if a.fault != nil {
 		return startFailure(&startError{exitNotExecutable, a.fault})
 	}
-	a.progress = w.progress.Begin(a.id(), a.number)
+	w.beginProgress(a)
 	defer a.progress.End()
-	if a.mask != nil {
-		a.progress.Filter = a.mask.Excerpt
-	}
 	return w.withResults(ctx, a, func() (task.Attempt, error) {
 		fifo, err := createFIFO(a, filepath.Join(a.results.path, "agent"))
 		if err != nil {
@@ -307,7 +320,9 @@ func (w *Worker) runAgent(ctx context.Context, a *attempt, launcherKey string) (
 		var publisher sync.WaitGroup
 		defer publisher.Wait()
 		defer fifo.Close()
+		a.assignment.announcing.Store(true)
 		publisher.Go(func() {
+			defer a.assignment.announcing.Store(false)
 			line, _, _ := bufio.NewReader(fifo).ReadLine()
 			if e, err := step.ParseEndpoint(line); err == nil {
 				_ = updateShare(ctx, a, sharePath(a.instance, a.task), func(s *gang.Share) { s.Addrs, s.AgentKey = e.Addrs, e.Key })

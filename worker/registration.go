@@ -104,6 +104,9 @@ func (i *instance) tryRegister(ctx context.Context, data []byte) error {
 	if err := i.labelSharedOutput(ctx); err != nil {
 		return err
 	}
+	if i.w.suspended != nil {
+		return i.tryRejoin(ctx, data)
+	}
 	_, err = i.createRegistration(ctx,
 		coordinator.CreateOp(task.AssignmentsPath(i.name), i.w.drain, coordinator.Persistent),
 		coordinator.CreateOp(task.WorkerPath(i.name), data, coordinator.Ephemeral))

@@ -158,7 +158,7 @@ func (w *Worker) withResults(ctx context.Context, a *attempt, run func() (task.A
 // after an error.
 func (w *Worker) prepareResults(ctx context.Context, a *attempt) (done func(), err error) {
 	done = func() { w.dir.removeResults(a) }
-	if a.fault != nil { // a refused array must not pass its input to another user
+	if a.fault != nil || a.adopted != nil { // a refused array must not pass its input to another user
 		return done, nil
 	}
 	if !w.isFunction(&a.spec) { // Go handlers use [Task.SetResult]

@@ -26,6 +26,13 @@ type unit struct {
 	slot     int         // see elementSlots
 }
 
+// applySpec copies the settings that package turns needs.
+func (u *unit) applySpec(spec *task.Spec) {
+	if u.assigned.Once = spec.AtMostOnce; spec.Array != nil {
+		u.assigned.MaxFails = spec.Array.MaxFails
+	}
+}
+
 // cancelledElements returns the element ranges that the master has cancelled. names lists the
 // znodes under the instance's assignments, which include a marker znode for each cancelled range.
 func cancelledElements(names []string) (units []array.Unit) {
@@ -41,10 +48,20 @@ func cancelledElements(names []string) (units []array.Unit) {
 // startUnit must be called on the event loop.
 func (i *instance) startUnit(ctx context.Context, cancel context.CancelCauseFunc, a *assignment) {
 	w, u := i.w, a.attempt
-	u.unit.turn = w.turns.Add(u.unit.assigned)
+	if u.assigned.Marked() { // Mirror the start mark that turns.Turn writes to the assignment before each element.
+		u.assigned.Started, u.assigned.Alone = time.Now().UnixMilli(), u.assigned.Suspect()
+	}
+	run := func() error { return w.runUnit(ctx, u, i.values) }
+	if u.adopted != nil {
+		var element turns.Element
+		u.unit.turn, element = w.turns.Adopt(ctx, u.unit.assigned, u.element, u.charged)
+		run = func() error { return w.finishAdoptedUnit(element, u) }
+	} else {
+		u.unit.turn = w.turns.Add(u.unit.assigned)
+	}
 	i.log.Debug().Str("task", string(a.task)).Msg("unit started")
 	go func() {
-		e := &attemptEnd{assignment: a, attempt: u, fault: w.runUnit(ctx, u, i.values)}
+		e := &attemptEnd{assignment: a, attempt: u, fault: run()}
 		cancel(nil)
 		w.ended.add(e)
 	}()
@@ -60,13 +77,10 @@ func (w *Worker) runUnit(ctx context.Context, u *attempt, values *turns.Values) 
 		w.handling.Add(1)
 		defer w.handling.Add(-1)
 	}
-	slot, release := w.unitSlots.take(u.task)
+	slot, release := w.unitSlots.take(u.task, 1)
 	defer release()
 	u.unit.slot, u.element = slot, u.unit.assigned.Unit.First
 	u.number = 1
-	if u.assigned.Marked() { // Mirror the start mark that turns.Turn writes to the assignment before each element.
-		u.assigned.Started, u.assigned.Alone = time.Now().UnixMilli(), u.assigned.Suspect()
-	}
 	if err := w.authorize(ctx, u); err != nil {
 		if ctx.Err() != nil {
 			return nil
@@ -92,11 +106,22 @@ func (w *Worker) runUnit(ctx context.Context, u *attempt, values *turns.Values) 
 		end, err := w.runElement(next, u, values)
 		err = w.waitOutOutage(next.Context, u, err)
 		u.unit.turn.End(end)
-		if err != nil {
+		u.assignment.launched.Store(false)
+		if err != nil || u.session.Context().Err() != nil { // The element may have outlived its session.
 			return ignoreNeverRan(err)
 		}
 	}
 	return nil
+}
+
+// finishAdoptedUnit waits for the only element that an adopted unit has left.
+func (w *Worker) finishAdoptedUnit(element turns.Element, u *attempt) error {
+	_, release := w.unitSlots.take(u.task, u.unit.slot)
+	defer release()
+	defer w.dir.removeResults(u)
+	end, err := w.runPreparedElement(element, u)
+	u.unit.turn.End(end)
+	return ignoreNeverRan(err)
 }
 
 // ignoreNeverRan returns nil for errNeverRan, and err otherwise.
@@ -136,7 +161,13 @@ func (w *Worker) runElement(next turns.Element, u *attempt, values *turns.Values
 		a.fault = err
 	}
 	w.stats.observeStart(&a)
-	r, err := w.run(next.Context, &a)
+	return w.runPreparedElement(next, &a)
+}
+
+// runPreparedElement is the part of runElement that follows the substitution of the element's value.
+func (w *Worker) runPreparedElement(next turns.Element, a *attempt) (turns.End, error) {
+	back := turns.End{Letter: array.Again(next.Charged)}
+	r, err := w.run(next.Context, a)
 	if err != nil {
 		return back, err
 	}

@@ -118,12 +118,17 @@ func (t *userTable) prepare(name string) (*commandUser, error) {
 	if err = errors.Join(err, t.dir.checkFor(a, t.cfg.Keep)); err != nil {
 		return nil, err
 	}
+	return &commandUser{a, env, t.socketsOf(a)}, nil
+}
+
+// socketsOf returns the progress sockets of an owner's account.
+func (t *userTable) socketsOf(a *account.Account) *progress.Sockets {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.sockets[a.UID] == nil {
 		t.sockets[a.UID] = progress.NewSockets(t.dir.id+"-"+strconv.Itoa(int(a.UID)), t.cfg.Dir, a, t.cfg.Log)
 	}
-	return &commandUser{a, env, t.sockets[a.UID]}, nil
+	return t.sockets[a.UID]
 }
 
 // checkFor returns an error unless the account can reach its scratch directories, and can neither

@@ -59,6 +59,11 @@ type attempt struct {
 	session  *coordinator.Session // the instance's session
 	readAt   time.Time            // when the assignment was read
 
+	started  time.Time
+	limit    *timeLimit   // nil without a timeout, and for a Go handler
+	sessions *sessionFeed // replaces the session field once the command runs
+	adopted  *adoption    // set if the worker's previous program has started the command
+
 	assignment *assignment // identifies the attempt and its copies in the parkedTable
 
 	grant // set by Worker.authorize
@@ -141,11 +146,11 @@ type attemptEnd struct {
 // start runs an attempt on a pooled goroutine, which sends the result to the event loop of this
 // instance or of a later instance. It must be called on the event loop.
 func (i *instance) start(live context.Context, a *assignment) {
-	ctx, cancel := context.WithCancelCause(live)
+	ctx, cancel := a.context(live)
 	i.runs[a] = cancel
 	w, attempt := i.w, a.attempt
 	attempt.moved, attempt.session, attempt.tasks = new(atomic.Bool), i.s, i.s
-	attempt.assignment = a
+	attempt.assignment, attempt.sessions = a, &w.current
 	if attempt.unit != nil {
 		i.startUnit(ctx, cancel, a)
 		return
@@ -183,7 +188,9 @@ func (i *instance) start(live context.Context, a *assignment) {
 // started has exited; cancelling ctx stops the attempt. It returns an error if a problem on this
 // worker prevented the start, in which case another worker may succeed.
 func (w *Worker) run(ctx context.Context, a *attempt) (task.Attempt, error) {
-	if a.unit == nil {
+	if a.adopted != nil {
+		defer a.adopted.endOutput()
+	} else if a.unit == nil {
 		if err := w.dir.restore(); err != nil {
 			return task.Attempt{}, err
 		}
@@ -194,38 +201,35 @@ func (w *Worker) run(ctx context.Context, a *attempt) (task.Attempt, error) {
 	} else if !w.isFunction(&a.spec) { // a Go handler has no output until it returns
 		defer w.dir.outputs.BeginElement(a.output())()
 	}
-	a.progress = w.progress.Begin(a.id(), a.number)
-	defer a.progress.End()
-	a.parent = parent.NewAttempt(parentHost{a, &w.loans})
-	defer a.parent.End()
-	a.progress.Connect = a.parent.Serve
-	if a.mask != nil {
-		a.progress.Filter = a.mask.Excerpt
+	if a.adopted == nil {
+		w.beginProgress(a)
+		a.started = time.Now()
 	}
+	defer a.progress.End()
+	defer a.parent.End()
 	defer w.stats.trackRunning(&a.spec, a.progress)()
 	a.trace = w.traces.Begin(a.spec.Env["TRACEPARENT"])
 	defer w.healthTracker.watch(!w.isFunction(&a.spec))()
-	started, live := time.Now(), ctx
-	var deadline time.Time
-	if timeout := time.Duration(a.spec.Timeout); timeout > 0 {
-		deadline = started.Add(timeout)
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadlineCause(ctx, deadline, ErrTimedOut)
+	live, deadline := ctx, a.deadline()
+	if a.spec.Timeout > 0 {
+		var cancel func()
+		ctx, cancel = w.withTimeLimit(ctx, a)
 		defer cancel()
 	}
 	if !a.expires.IsZero() {
-		if deadline.IsZero() || a.expires.Before(deadline) {
-			deadline = a.expires
-		}
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadlineCause(ctx, a.expires, ErrExpired)
 		defer cancel()
 	}
 
 	var r task.Attempt
-	b, err := w.withArguments(ctx, a)
+	var err error
+	b := a
+	if a.adopted == nil {
+		b, err = w.withArguments(ctx, a)
+	}
 	switch {
-	case errors.Is(context.Cause(ctx), ErrExpired): // expired before the start
+	case a.adopted == nil && errors.Is(context.Cause(ctx), ErrExpired): // expired before the start
 		r.Outcome, err = task.OutcomeExpired, nil
 	case err != nil:
 		r, err = inputFailure(ctx, err)
@@ -251,12 +255,24 @@ func (w *Worker) run(ctx context.Context, a *attempt) (task.Attempt, error) {
 	if r.Outcome != task.OutcomeDone || r.StdoutBytes+r.StderrBytes+int64(r.Files) > 0 {
 		r.Addr, r.Store = w.advertised, w.dir.store
 	}
-	r.Started, r.Ended = started.UTC(), time.Now().UTC()
+	r.Started, r.Ended = a.started.UTC(), cmp.Or(r.Ended, time.Now().UTC())
 	w.healthTracker.observe(a, &r)
 	a.applySafeguards(&r)
 	r.Error = r.Error[:min(len(r.Error), maxErrorText)]
 	a.exportSpans(r)
 	return r, nil
+}
+
+// beginProgress sets a.progress and, except for a share, a.parent. The caller must end them.
+func (w *Worker) beginProgress(a *attempt) {
+	a.progress = w.progress.Begin(a.id(), a.number)
+	if a.mask != nil {
+		a.progress.Filter = a.mask.Excerpt
+	}
+	if !a.isShare {
+		a.parent = parent.NewAttempt(parentHost{a, &w.loans})
+		a.progress.Connect = a.parent.Serve
+	}
 }
 
 // outcomeOf maps a cancellation cause to an outcome. ErrMoved means that the task was cancelled or

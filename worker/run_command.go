@@ -19,7 +19,9 @@ import (
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
+	"github.com/mwqueue/mw/worker/cgroup"
 	"github.com/mwqueue/mw/worker/guard"
+	"github.com/mwqueue/mw/worker/progress"
 	"golang.org/x/sys/unix"
 )
 
@@ -37,6 +39,10 @@ var errNoGuard = &startError{exitNotExecutable, errors.New("worker: no guard con
 // Cancelling ctx kills the command. The live context is the same as ctx, but without the task's
 // timeout and expiry.
 func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time.Time) (task.Attempt, error) {
+	if a.adopted != nil {
+		defer w.release(&a.adopted.launch)
+		return w.awaitCommand(live, ctx, a, &a.adopted.launch)
+	}
 	if err := w.dir.disk.checkBefore(a); err != nil {
 		return task.Attempt{}, err
 	}
@@ -44,26 +50,18 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 	if err != nil {
 		return startFailure(err)
 	}
-	if scratch != nil {
-		defer w.dir.returnScratch(scratch)
-	}
-	inputs, err := w.placeInputs(ctx, a, dir)
-	if inputs != nil {
-		defer inputs.root.Close()
-	}
-	if err != nil {
+	l := &launch{dir: dir, scratch: scratch}
+	defer w.release(l)
+	if l.inputs, err = w.placeInputs(ctx, a, dir); err != nil {
 		return inputFailure(ctx, err)
 	}
-	if socket := a.user.sockets.Take(a.progress); socket != nil {
-		defer socket.Free()
-		a.progressSocket = socket.Path
+	if l.socket = a.user.sockets.Take(a.progress); l.socket != nil {
+		a.progressSocket = l.socket.Path
 	}
 	if a.spec.Nodes > 0 {
-		var remove func()
-		if a, remove, err = w.prepareJob(a, dir); err != nil {
+		if a, l.jobFiles, err = w.prepareJob(a, dir); err != nil {
 			return startFailure(err)
 		}
-		defer remove()
 	}
 	req, err := w.guardRequest(a, dir, deadline)
 	if err != nil {
@@ -81,48 +79,86 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 	if in := a.spec.Inputs; in != nil && in.Stdin != "" {
 		req.Stdin, err = w.downloadStdin(ctx, a)
 	}
-	if req.Stdin != "" {
-		defer os.Remove(req.Stdin)
-	}
-	if err != nil {
+	if l.stdin = req.Stdin; err != nil {
 		return inputFailure(ctx, err)
 	}
 	if err := raiseMemory(ctx, a); err != nil {
 		return launchFailure(context.Cause(ctx), err)
 	}
-	group, err := w.limitMemory(a)
-	if err != nil {
+	if l.group, err = w.limitMemory(a); err != nil {
 		return task.Attempt{}, err
 	}
-	if group != nil {
-		defer group.Remove()
-		req.Cgroup = group.Dir
+	if l.group != nil {
+		req.Cgroup = l.group.Dir
 	}
-	var ctr *container.Container
 	if a.spec.Image != "" {
-		if ctr, err = w.prepareContainer(a, &req); err != nil {
+		if l.container, err = w.prepareContainer(a, &req); err != nil {
 			return startFailure(err)
 		}
-		defer w.closeContainer(ctr)
 	}
-	began := time.Now()
-	cmd, err := w.launcher.Start(ctx, req)
-	if err != nil {
+	l.began, l.path = time.Now(), req.Path
+	if l.cmd, err = w.launcher.Start(ctx, req); err != nil {
 		return launchFailure(context.Cause(ctx), err)
 	}
-	end := w.commands.wait(ctx, a, cmd, w.grace(a), deadline)
+	return w.awaitCommand(live, ctx, a, l)
+}
+
+// A launch holds a command, and everything that was set up for it.
+type launch struct {
+	cmd       *guard.Command
+	began     time.Time
+	path, dir string
+
+	// These fields are zero if the command does not need them.
+	scratch, jobFiles *scratch
+	inputs            *placedInputs
+	socket            *progress.Socket
+	stdin             string
+	group             *cgroup.Group
+	container         *container.Container
+}
+
+// release removes everything that was set up for a command.
+func (w *Worker) release(l *launch) {
+	if l.container != nil {
+		w.closeContainer(l.container)
+	}
+	if l.group != nil {
+		l.group.Remove()
+	}
+	if l.stdin != "" {
+		_ = os.Remove(l.stdin)
+	}
+	if l.jobFiles != nil {
+		w.dir.returnScratch(l.jobFiles)
+	}
+	if l.socket != nil {
+		l.socket.Free()
+	}
+	if l.inputs != nil {
+		_ = l.inputs.root.Close()
+	}
+	if l.scratch != nil {
+		w.dir.returnScratch(l.scratch)
+	}
+}
+
+// awaitCommand is the part of runCommand that follows the command's start.
+func (w *Worker) awaitCommand(live, ctx context.Context, a *attempt, l *launch) (task.Attempt, error) {
+	dir, scratch, ctr := l.dir, l.scratch, l.container
+	end := w.commands.wait(ctx, a, l, w.grace(a))
 	if end.Unstarted && !end.GuardDied {
 		return launchFailure(end.cause, errNeverRan)
 	}
 	if end.Terminated() && w.shuttingDown.Load() {
 		end.blame(guard.ErrShutdown)
 	}
-	outOfMemory := group.Exceeded()
+	outOfMemory := l.group.Exceeded()
 	if outOfMemory {
 		end.End = execErrorAsKill(end.End)
 	}
 	if end.Unstarted || end.Errno != 0 && end.cause == nil && !end.Revoked {
-		return startFailureIn(a.runAs(), dir, scratch != nil, diagnoseStartError(a.runAs(), end.End, req.Path))
+		return startFailureIn(a.runAs(), dir, scratch != nil, diagnoseStartError(a.runAs(), end.End, l.path))
 	}
 	var containerErr error
 	if ctr != nil && outOfMemory {
@@ -148,12 +184,13 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 	if a.isShare {
 		return r, nil
 	}
+	w.awaitReconnection(live, a, &r)
 	w.dir.outputs.Added(outputError(end.End), r.StdoutBytes, r.StderrBytes)
 	if r.Outcome == task.OutcomeFailed && !outOfMemory {
-		w.dir.excuseFailure(a, scratch, began, &r)
+		w.dir.excuseFailure(a, scratch, l.began, &r)
 	}
-	if inputs != nil {
-		inputs.removeUnchanged()
+	if l.inputs != nil {
+		l.inputs.removeUnchanged()
 	}
 	if scratch != nil && !scratch.isPristine() {
 		warnAboutUnreadableFiles(dir, &r)
@@ -292,7 +329,7 @@ func (w *Worker) guardRequest(a *attempt, dir string, deadline time.Time) (guard
 		Lease: a.lease, Path: path, Argv: argv, Env: env, Dir: dir, Limit: w.cfg.OutputLimit,
 		Total: w.cfg.OutputTotal - reserve - w.blobs.spooledBytes(&w.cfg), Share: reserve / int64(2*w.cfg.Slots),
 		Stdout: w.dir.outputs.Path(a.output(), "stdout"), Stderr: w.dir.outputs.Path(a.output(), "stderr"),
-		Short: a.unit != nil, As: a.runAs().Credential(), Mask: a.secretValues(),
+		Short: a.unit != nil, As: a.runAs().Credential(), Mask: a.secretValues(), Tolerance: w.tolerance(a),
 	}, nil
 }
 
@@ -322,6 +359,8 @@ func commandRecord(e guard.End, cause error, charged bool) task.Attempt {
 		if !charged {
 			r.Outcome = task.OutcomeInterrupted
 		}
+	case cause == errDisconnected:
+		r.Outcome, r.Warning = task.OutcomeInterrupted, cause.Error()
 	case e.Revoked:
 		r.Outcome = task.OutcomeInterrupted
 	case cause != nil:

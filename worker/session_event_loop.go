@@ -35,7 +35,7 @@ const (
 )
 
 // An instance is one registration of the worker, tied to one session. The next instance does not
-// inherit its assignments.
+// inherit its assignments, unless this instance is suspended; see disconnection.go.
 //
 // One event loop owns the instance. No event handler blocks:
 //
@@ -90,20 +90,18 @@ type instance struct {
 	drainZxid int64 // Mzxid of /assign/<instance> when its drain request was last read
 
 	signalsPending chan struct{} // wakes the signalServer; buffered for one value
+	hasOpenSignals bool          // some signal request is unanswered
 	hadSignals     bool          // /assign/<instance> held signal requests when it was last read
 
 	stopped bool      // the worker was stopped, so it does not wait for clients to read output
 	idle    time.Time // when a draining instance finished its work; zero until then
+
+	timers []*time.Timer // run while the instance is suspended
 }
 
-// serve registers an instance and runs its assignments until the session ends or the worker has
-// drained. It returns errDrained after a drain, and otherwise the reason why it stopped. When it
-// returns, all commands of the instance are dead, and any unreported attempts are in
-// Worker.unreported or Worker.ended.
-func (w *Worker) serve(ctx context.Context, drain <-chan struct{}, s *coordinator.Session) error {
-	w.sessions++
+func (w *Worker) newInstance(name string, s *coordinator.Session) *instance {
 	i := &instance{
-		w: w, s: s, name: task.NewInstance(w.cfg.Name), number: w.sessions,
+		w: w, s: s, name: name, number: w.sessions,
 		slots: newSlots(w.cfg.Slots, w.busy), inherited: w.busy, runs: make(map[*assignment]context.CancelCauseFunc),
 		toRead: newInbox[*pendingRead](), found: newInbox[*pendingRead](), reports: make(chan batchResult, maxBatchesInFlight),
 		updates: make(chan error, 1), values: turns.NewValues(), gone: make(chan *turns.Turn),
@@ -111,12 +109,28 @@ func (w *Worker) serve(ctx context.Context, drain <-chan struct{}, s *coordinato
 	}
 	i.slots.gpus, i.updater.written.condition = w.gpus, w.healthTracker.condition()
 	i.log = w.cfg.Log.With().Str("worker", i.name).Logger()
+	if old := w.suspended; old != nil {
+		i.slots, i.runs, i.inherited = old.slots, old.runs, old.inherited
+	}
+	return i
+}
+
+// serve registers an instance and runs its assignments until the session ends or the worker has
+// drained. It returns errDrained after a drain, and otherwise the reason why it stopped. When it
+// returns, all commands without a tolerance are dead, and any unreported attempts are in
+// Worker.unreported or Worker.ended.
+func (w *Worker) serve(ctx context.Context, drain <-chan struct{}, s *coordinator.Session) error {
+	w.sessions++
+	name, suspended := task.NewInstance(w.cfg.Name), w.suspended
+	if suspended != nil {
+		name = suspended.name
+	}
+	i := w.newInstance(name, s)
+
 	live, end := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer context.AfterFunc(s.Context(), func() { end(context.Cause(s.Context())) })()
 
 	var wg sync.WaitGroup
-	i.extendLease()
-	wg.Go(func() { i.keepLease(live) })
 	defer wg.Wait()
 	defer end(nil)
 
@@ -128,8 +142,21 @@ func (w *Worker) serve(ctx context.Context, drain <-chan struct{}, s *coordinato
 		w.direct.SetInstance(i.name)
 	}
 	if err := i.register(live); err != nil {
+		if errors.Is(err, errTooLate) {
+			w.abandonSuspended()
+		}
 		return err
 	}
+	i.extendLease() // NB: this renews the tolerances, so the attempts must have been adopted.
+	wg.Go(func() { i.keepLease(live) })
+	if suspended != nil {
+		w.endSuspension()
+		i.log.Info().Int("tasks", len(i.runs)-i.slots.stopping).Msg("attempts adopted")
+	}
+	for _, t := range w.goneTurns {
+		i.handleUnitGone(t)
+	}
+	w.goneTurns = nil
 	i.log.Info().Stringer("peer", s.ServerAddr()).Str("addr", w.advertised).Int("slots", w.cfg.Slots).Msg("worker joined")
 	wg.Go(func() { i.watchRegistration(live, end) })
 	wg.Go(func() { i.watchRemovals(live) })
@@ -138,6 +165,7 @@ func (w *Worker) serve(ctx context.Context, drain <-chan struct{}, s *coordinato
 		(&signalServer{s: s, instance: i.name, commands: &w.commands, log: i.log}).run(live, i.signalsPending)
 	})
 	w.blobs.session.Store(s)
+	w.current.set(s)
 	w.blobs.draining.Store(false)
 	wg.Go(func() { w.blobs.serve(live, s, i.tree) })
 	wg.Go(func() { i.watchTicket(live) })
@@ -146,6 +174,7 @@ func (w *Worker) serve(ctx context.Context, drain <-chan struct{}, s *coordinato
 			select {
 			case i.gone <- t:
 			case <-live.Done():
+				w.goneTurns = append(w.goneTurns, t)
 			}
 		})
 	})
@@ -156,7 +185,7 @@ func (w *Worker) serve(ctx context.Context, drain <-chan struct{}, s *coordinato
 		i.deregister()
 	}
 	end(err)
-	i.close()
+	i.close(err)
 	return err
 }
 
@@ -226,6 +255,9 @@ func (i *instance) loop(live, stop context.Context, drain <-chan struct{}) error
 		case <-evict:
 			i.evictTasks()
 		case <-i.w.healthTracker.changed:
+		case <-i.w.reloads:
+			i.w.reloadSince = time.Now()
+			i.log.Info().Msg("reload requested; waiting for tasks that are starting or finishing")
 		case <-i.w.loans.changed:
 		case <-i.w.blobs.changed:
 			i.store.isCurrent = false
@@ -248,12 +280,7 @@ func (i *instance) loop(live, stop context.Context, drain <-chan struct{}) error
 		case <-stopped:
 			stopped, i.stopped = nil, true
 			i.drain()
-			grace := i.w.cfg.StopGrace
-			for a, cancel := range i.runs {
-				cancel(ErrStopped)
-				grace = max(grace, i.w.grace(a.attempt))
-			}
-			deadline = time.After(i.w.lifetime.stopTimeout(context.Cause(stop), grace+stopSlack))
+			deadline = time.After(i.w.lifetime.stopTimeout(context.Cause(stop), i.stopRuns()+stopSlack))
 		case <-deadline:
 			return context.Cause(stop)
 		case number := <-i.w.launcher.Revoked():
@@ -266,6 +293,16 @@ func (i *instance) loop(live, stop context.Context, drain <-chan struct{}) error
 		}
 		i.takeEnded()
 	}
+}
+
+// stopRuns interrupts all attempts, and returns their longest grace period.
+func (i *instance) stopRuns() time.Duration {
+	grace := i.w.cfg.StopGrace
+	for a, cancel := range i.runs {
+		cancel(ErrStopped)
+		grace = max(grace, i.w.grace(a.attempt))
+	}
+	return grace
 }
 
 // maxEndedStreak limits how many iterations of the loop may skip the other events.
@@ -284,6 +321,7 @@ func (i *instance) takeEnded() bool {
 // timer for the next pending action.
 func (i *instance) advance(live context.Context, timer *time.Timer) {
 	now := time.Now()
+	isReloading := i.tryReload(live, now)
 	i.slots.lending, i.lent = i.w.loans.count()
 	i.refreshStoreView(now)
 	i.slots.lending += i.store.attempts
@@ -318,6 +356,9 @@ func (i *instance) advance(live context.Context, timer *time.Timer) {
 	}
 	if at := i.paceHeartbeats(now); !at.IsZero() {
 		earlier(at)
+	}
+	if isReloading {
+		earlier(now.Add(reloadPollInterval))
 	}
 	if i.store.isDelayed {
 		earlier(i.store.nextUpdate)
@@ -439,14 +480,22 @@ func (i *instance) unfinished() map[task.ID]bool {
 }
 
 // close kills the instance's commands and passes its unwritten reports to the next instance.
-func (i *instance) close() {
+// If some commands survive, it suspends the instance.
+func (i *instance) close(cause error) {
+	i.w.current.set(nil)
+	survivors, now := i.interruptRuns(cause), time.Now()
 	i.w.launcher.Revoke(i.number)
-	i.w.lifetime.setIdle(true)
+	i.w.lifetime.setIdle(survivors == 0)
 	for i.batchesInFlight > 0 {
 		i.handleBatchResult(<-i.reports)
 	}
 	i.drain()
-	i.w.busy, i.w.former = i.slots.busy, append(i.w.former, i.name)
+	if i.w.busy = i.slots.busy; survivors > 0 {
+		i.log.Warn().Int("tasks", survivors).Msg("disconnected; tasks with a tolerance keep running")
+		i.suspend(now.Add(min(0, i.s.Lease().Sub(now))))
+	} else {
+		i.w.former = append(i.w.former, i.name)
+	}
 	for _, r := range i.w.unreported {
 		r.notBefore, r.pause = time.Time{}, 0
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,7 +18,6 @@ import (
 	"github.com/mwqueue/mw/internal/sys/proctree"
 	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/worker/guard"
 	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
 )
@@ -32,38 +32,77 @@ var errPreempted = errors.New("preempted by a task of another queue")
 // A commandTable holds the running commands, so that requests can reach them. The zero value is ready
 // to use, and is safe for concurrent use.
 type commandTable struct {
+	workerDeadline time.Time // see lifetime
+
 	mu      sync.Mutex
 	running map[*runningCommand]struct{}
 }
 
 type runningCommand struct {
 	*attempt
-	cmd      *guard.Command // nil for a Go handler
+	launch   *launch         // nil for a Go handler
+	ctx      context.Context // ends when the command must stop
 	stop     context.CancelCauseFunc
 	requeued bool // guarded by commandTable.mu
 
-	askedToExit atomic.Bool // see commandEnd
+	askedToExit atomic.Bool               // see commandEnd
+	signalTimer *time.Timer               // sends the spec's signal; guarded by commandTable.mu
+	warnedUntil atomic.Pointer[time.Time] // the end of the tolerance that the spec's signal has announced
 }
 
-// wait is like [guard.Command.Wait]. In the meantime, the command receives its spec's signal and the
+// isWarned reports whether an exit is the command's response to the announced end of its tolerance.
+func (c *runningCommand) isWarned() bool {
+	until := c.warnedUntil.Load()
+	return until != nil && time.Now().Before(*until)
+}
+
+// all returns the running commands, without Go handlers.
+func (t *commandTable) all() []*runningCommand {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.DeleteFunc(slices.Collect(maps.Keys(t.running)), func(c *runningCommand) bool { return c.launch == nil })
+}
+
+// killSurvivor kills the assignment's command if the end of its lease does not.
+func (t *commandTable) killSurvivor(a *assignment) {
+	if !a.survives() {
+		return
+	}
+	for _, c := range t.all() {
+		if c.assignment == a {
+			c.launch.cmd.Kill()
+		}
+	}
+}
+
+// wait is like the Wait method of the guard's command. In the meantime, the command receives its spec's signal and the
 // actions that clients request.
-func (t *commandTable) wait(ctx context.Context, a *attempt, cmd *guard.Command, grace time.Duration, deadline time.Time) commandEnd {
+func (t *commandTable) wait(ctx context.Context, a *attempt, l *launch, grace time.Duration) commandEnd {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	c := &runningCommand{attempt: a, cmd: cmd, stop: stop}
+	c := &runningCommand{attempt: a, launch: l, ctx: ctx, stop: stop}
 	t.add(c)
-	if s := a.spec.Signal; s != nil && !deadline.IsZero() {
-		timer := time.AfterFunc(signalDelay(time.Until(deadline), time.Duration(s.Before)), func() {
-			_, _ = c.signal(s.Name, s.To) // If no process receives the signal, the time limit still applies.
-		})
-		defer timer.Stop()
+	t.mu.Lock()
+	a.assignment.launched.Store(true)
+	var since time.Time
+	if a.adopted != nil {
+		since = a.adopted.savedAt
+		c.askedToExit.Store(a.adopted.askedToExit)
+		close(a.adopted.waiting)
 	}
+	if !a.isShare {
+		c.scheduleSignalLocked(c.deadline(), since)
+	}
+	t.mu.Unlock()
 
-	end, cause := cmd.Wait(ctx, grace)
-
+	end, cause := l.cmd.Wait(ctx, grace)
+	if cause == nil && (end.Revoked && a.assigned.LostAfter > 0 || c.isWarned()) {
+		cause = errDisconnected
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.running, c)
+	c.scheduleSignalLocked(time.Time{}, since)
 	// A command may request its own requeue and then exit, even while it is being stopped for its timeout.
 	if c.requeued && (cause == nil || errors.Is(cause, ErrTimedOut)) {
 		cause = errRequeued
@@ -104,7 +143,7 @@ func signalDelay(limit, before time.Duration) time.Duration {
 
 // apply performs a request on the commands of one worker instance.
 func (t *commandTable) apply(instance string, r signals.Request) (answer signals.Answer) {
-	if err := r.Check(); err != nil {
+	if err := r.Check(); err != nil && r.Timeout == nil {
 		return signals.Answer{Error: err.Error()}
 	}
 	var toSignal []*runningCommand
@@ -112,7 +151,13 @@ func (t *commandTable) apply(instance string, r signals.Request) (answer signals
 	for c := range t.running {
 		switch {
 		case c.instance != instance || string(c.task) != r.Task || !r.Covers(c.element):
-		case c.cmd == nil && !r.IsPreemption():
+		case r.Timeout != nil && c.launch == nil: // The deadline of a handler's context is fixed.
+		case r.Timeout != nil:
+			if err := c.extendLocked(*r.Timeout, t.workerDeadline); err != nil {
+				answer.Error = err.Error()
+			} else {
+				answer.Commands++
+			}
 		case !r.Requeue:
 			toSignal = append(toSignal, c)
 		case c.spec.AtMostOnce:
@@ -142,7 +187,7 @@ func (t *commandTable) apply(instance string, r signals.Request) (answer signals
 func (c *runningCommand) signal(name, to string) (sent bool, err error) {
 	name, _ = signals.Parse(name)
 	number := unix.SignalNum("SIG" + name)
-	pid := c.cmd.PID()
+	pid := c.launch.cmd.PID()
 	switch {
 	case number == 0:
 		return false, fmt.Errorf("the worker's system has no signal %s", name)
@@ -242,7 +287,7 @@ func isUnanswered(r signals.Request) bool { return r.Answer == nil }
 // changed only signal requests, which must not restart a drain's deadline. It runs on the event loop.
 func (i *instance) handleRecord(data []byte) (drain []byte, isNew bool) {
 	requests := signals.Requests(data)
-	if slices.ContainsFunc(requests, isUnanswered) {
+	if i.hasOpenSignals = slices.ContainsFunc(requests, isUnanswered); i.hasOpenSignals {
 		wakeup.Send(i.signalsPending)
 	}
 	hadSignals := i.hadSignals

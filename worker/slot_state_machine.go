@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/mwqueue/mw/task"
@@ -33,6 +34,7 @@ type slots struct {
 	busy     int // occupied slots, including attempts of earlier instances
 	lending  int // attempts that are counted in busy, but have lent their slots or are parked
 	draining bool
+	paused   bool        // a reload is pending
 	evicted  bool        // the drain deadline has passed: the worker stays registered but starts nothing
 	isolated *assignment // the suspected poison task that is running in isolation, if any
 	gpus     *gpu.Pool   // shared with the attempts of earlier instances
@@ -59,6 +61,10 @@ type assignment struct {
 
 	cancelled    bool // renamed to task.CancelPath; the report finishes the task
 	gpusReleased bool // the attempt has ended or is parked
+
+	// These fields are set by the attempt's goroutine.
+	launched   atomic.Bool // the guard has received the command
+	announcing atomic.Bool // a share has yet to publish its agent's address
 }
 
 type phase uint8
@@ -200,7 +206,7 @@ func (s *slots) gone(a *assignment) (again *assignment) {
 // by an exiting command is skipped and does not block the queue.
 func (s *slots) start() (ready []*assignment) {
 	next := 0
-	for !s.draining && !s.evicted && s.busy-s.lending < s.size && (s.isolated == nil || s.busy == s.lending) && next < len(s.queue) {
+	for !s.draining && !s.paused && !s.evicted && s.busy-s.lending < s.size && (s.isolated == nil || s.busy == s.lending) && next < len(s.queue) {
 		a := s.queue[next]
 		suspect := a.attempt.assigned.Suspect()
 		if suspect && s.busy > s.lending {

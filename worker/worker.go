@@ -24,6 +24,7 @@ import (
 	"github.com/mwqueue/mw/internal/store/endpoints"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/sys/gopool"
+	"github.com/mwqueue/mw/internal/sys/handover"
 	"github.com/mwqueue/mw/internal/sys/portrange"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/worker/cgroup"
@@ -50,8 +51,9 @@ type Worker struct {
 	// direct is the port for direct connections. Masters use it to detect the worker's death, and
 	// clients with read access to ZooKeeper use it to fetch output. It is set by runSessions, and
 	// is nil if the port could not be opened.
-	direct   *direct.Listener
-	directIP string // the address on which that port and the agents of jobs listen
+	direct     *direct.Listener
+	directPort *os.File // a duplicate of its socket, which the launcher owns
+	directIP   string   // the address on which that port and the agents of jobs listen
 
 	linking sync.Mutex // held by linkJobCommands
 
@@ -82,6 +84,10 @@ type Worker struct {
 	failures       failureLog
 	traces         *trace.Exporter // nil if tracing is disabled
 
+	current      sessionFeed
+	disconnected atomic.Int32  // the commands that run on their tolerance
+	reloads      chan struct{} // from Reload to the event loop; capacity 1
+
 	shuttingDown atomic.Bool  // see watchShutdown
 	registered   atomic.Int64 // boottime.Now at the last registration; 0 before the first
 
@@ -93,13 +99,24 @@ type Worker struct {
 	former     []string  // instances that lost their sessions, and may still be registered
 	backoff    startBackoff
 	gpus       *gpu.Pool // allocates GPUs to attempts
+
+	suspended   *instance     // the instance that continues in the next session, if any
+	goneTurns   []*turns.Turn // units whose end the previous event loop has missed
+	reloadSince time.Time     // when a pending reload was requested
 }
 
 // New validates cfg, locks the directory and opens the HTTP port. It returns a one-line error if
 // the configuration is invalid or another worker uses the directory. Run releases the directory and
 // the port; call Close if the Worker is never run.
 func New(cfg Config) (*Worker, error) {
-	cfg, err := cfg.withDefaults()
+	previous, err := previousProgram()
+	if previous != nil {
+		cfg.previous, cfg.Name, cfg.Dir, cfg.Coordinator.ConnectTimeout = previous, previous.Name, previous.Dir, 0
+		cfg.Listener, err = handover.Convert(previous.Listener, net.FileListener)
+	}
+	if err == nil {
+		cfg, err = cfg.withDefaults()
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -149,6 +166,7 @@ func New(cfg Config) (*Worker, error) {
 	}
 	w.failures.log, w.healthTracker.changed = cfg.Log, make(chan struct{}, 1)
 	w.lifetime.begin(&cfg)
+	w.reloads, w.commands.workerDeadline = make(chan struct{}, 1), w.lifetime.deadline
 	w.users = newUserTable(&w.cfg, dir)
 	w.turns, w.blobs = turns.New(cfg.Log, w.keepElements), blobs
 	w.turns.Upload = w.blobs.uploadElements
@@ -175,7 +193,8 @@ func (w *Worker) Addr() net.Addr { return w.listener.Addr() }
 // returns context.Cause(ctx).
 //
 // If the session is lost, or may be lost, the worker kills its commands before their tasks can be
-// reassigned, and registers again. No command is alive when Run returns.
+// reassigned, and registers again. A command with a disconnection tolerance keeps running in the
+// meantime. No command is alive when Run returns.
 func (w *Worker) Run(ctx context.Context, drain <-chan struct{}) error {
 	return w.lifetime.limit(ctx, drain, w.runUntilStopped)
 }
@@ -186,10 +205,17 @@ func (w *Worker) runUntilStopped(ctx context.Context, drain <-chan struct{}) err
 	defer w.failures.flush()
 	defer w.users.close()
 	defer w.launcher.Close()
+	if w.cfg.previous != nil {
+		if err := w.adopt(w.cfg.previous); err != nil {
+			return fmt.Errorf("worker: reload: %w", err)
+		}
+	}
 	background, end := context.WithCancel(context.WithoutCancel(ctx))
 	var wg sync.WaitGroup
 	wg.Go(func() { w.watchShutdown(background, drain, ctx.Done()) })
-	wg.Go(w.leftoverContainers(background))
+	if w.cfg.previous == nil {
+		wg.Go(w.leftoverContainers(background))
+	}
 	defer w.containers.Close()
 	wg.Go(func() { w.dir.outputs.Prune(background) })
 	wg.Go(func() { w.dir.outputs.Serve(background, w.listener, false, w.routes(), w.advertised, w.cfg.Listen) })
@@ -200,7 +226,7 @@ func (w *Worker) runUntilStopped(ctx context.Context, drain <-chan struct{}) err
 	defer wg.Wait()
 	defer end()
 	if w.cfg.HealthCheck != "" {
-		if !w.checkHealthAtStart(ctx, drain) {
+		if w.cfg.previous == nil && !w.checkHealthAtStart(ctx, drain) {
 			return context.Cause(ctx)
 		}
 		wg.Go(func() { w.repeatHealthCheck(background) })
@@ -211,9 +237,10 @@ func (w *Worker) runUntilStopped(ctx context.Context, drain <-chan struct{}) err
 // runSessions runs one instance per session until the worker drains or stops.
 func (w *Worker) runSessions(ctx context.Context, drain <-chan struct{}) error {
 	defer w.pool.Close()
+	defer w.stopSuspended()
 	cfg := w.cfg.Coordinator
 	pause := coordinator.Backoff{First: minBackoff, Most: maxBackoff}
-	for {
+	for isFirst := true; ; isFirst = false {
 		s, err := w.connect(ctx, cfg, drain)
 		if errors.Is(err, errDrained) {
 			return nil
@@ -222,9 +249,12 @@ func (w *Worker) runSessions(ctx context.Context, drain <-chan struct{}) error {
 			return err
 		}
 		cfg.ConnectTimeout = 0 // after the first connection, retry forever
-		if w.sessions == 0 {
+		if isFirst {
 			s.WarnIfShort()
-			if w.direct = w.listen(s); w.direct != nil {
+			if w.cfg.previous == nil {
+				w.holdDirect(direct.ListenInRange(s.LocalAddr(), s.ServerAddr(), w.cfg.Ports))
+			}
+			if w.direct != nil {
 				defer w.direct.Close()
 				defer w.serveDirect(ctx)()
 			}
@@ -242,7 +272,7 @@ func (w *Worker) runSessions(ctx context.Context, drain <-chan struct{}) error {
 			return err
 		}
 		w.cfg.Log.Warn().Err(err).Msg("registration lost, registering again")
-		if time.Since(began) > 2*s.Timeout() {
+		if time.Since(began) > 2*s.Timeout() || w.suspended != nil {
 			pause.Reset()
 		}
 		if err := pause.Wait(ctx); err != nil {
@@ -251,20 +281,18 @@ func (w *Worker) runSessions(ctx context.Context, drain <-chan struct{}) error {
 	}
 }
 
-// listen opens the port through which masters detect the worker's death. The guard and the sentinel
+// holdDirect keeps the port through which masters detect the worker's death. The guard and the sentinel
 // hold the port too, so it refuses connections only after all three processes have exited.
-func (w *Worker) listen(s *coordinator.Session) *direct.Listener {
-	l, err := direct.ListenInRange(s.LocalAddr(), s.ServerAddr(), w.cfg.Ports)
+func (w *Worker) holdDirect(l *direct.Listener, err error) {
 	if err == nil {
-		var port *os.File
-		if port, err = l.File(); err == nil {
-			w.launcher.Hold(port)
-			return l
+		if w.directPort, err = l.File(); err == nil {
+			w.launcher.Hold(w.directPort)
+			w.direct = l
+			return
 		}
 		l.Close()
 	}
 	w.cfg.Log.Info().Err(err).Msg("cannot listen for direct connections; masters will detect this worker's death only by session expiry, and other machines cannot read its output")
-	return nil
 }
 
 // serveDirect serves task output on the port for direct connections, until the returned stop

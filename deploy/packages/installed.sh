@@ -28,7 +28,8 @@ if [ -n "$upgrade" ]; then
 	systemctl try-restart mw-server.service mw-master.service || true # fails if a unit is masked
 	[ ! -f /etc/systemd/system/mw-agent.service ] || systemctl try-restart mw-agent.service
 	if systemctl is-active --quiet mw-worker.service; then
-		echo "mw-worker is still running the previous version. To restart it once its tasks have finished (at most 10 minutes):"
+		systemctl reload mw-worker.service || true # fails if an older unit hides this one
+		echo "mw-worker reloads and keeps its tasks. If \"mw workers\" still shows version 1.1.0 or older, drain the worker and run:"
 		echo "  systemctl restart mw-worker"
 	fi
 fi

@@ -78,6 +78,7 @@ must "a task runs as mw" booted '[ "$(mw submit "id -un")" = mw ]'
 must "the master can keep a blob store" booted 'mw store set /var/lib/mw-master/blobs; cd /etc; mw submit --input passwd "test -s passwd"'
 must "a running task survives reinstalling the package" booted 'id=$(mw submit --detach "sleep 5; echo went on")
 	dpkg -i /root/mw.deb; mw wait $id; mw logs $id | grep "went on"; mw status $id | grep "attempt 1  *done"'
+must "the package has reloaded the worker" booted 'test "/proc/$(systemctl show --value -p MainPID mw-worker)/exe" -ef "$(command -v mw)"'
 must "a backup is restored" booted 'mw server backup --data /var/lib/mw/server /root/today
 	systemctl stop mw-server; mv /var/lib/mw/server /var/lib/mw/before
 	mw server restore --data /var/lib/mw/server /root/today; chown -R --reference=/var/lib/mw/ /var/lib/mw/server

@@ -19,6 +19,7 @@ import (
 	"fmt"
 	"net/http"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -226,21 +227,26 @@ func (a *Autoscaler) readMembers(ctx context.Context, s *coordinator.Session) ([
 		members[i].restored = got.Stat.Czxid <= restoredAt
 	}
 
-	instances, _, err := s.Children(ctx, task.WorkersPath)
+	instances, _, err := s.Children(ctx, task.AssignPath)
 	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
 		return nil, err
 	}
 	reads = nil
+	instances = slices.DeleteFunc(instances, func(name string) bool { return !strings.HasPrefix(name, a.cfg.Pool+"-") })
 	for _, name := range instances {
-		if strings.HasPrefix(name, a.cfg.Pool+"-") {
-			reads = append(reads, coordinator.ReadData(task.WorkerPath(name)), coordinator.ReadData(task.AssignmentsPath(name)))
-		}
+		reads = append(reads, coordinator.ReadData(task.WorkerPath(name)), coordinator.ReadData(task.AssignmentsPath(name)))
 	}
-	for got := s.ReadEach(ctx, reads); len(got) > 0; got = got[2:] {
+	for got := s.ReadEach(ctx, reads); len(got) > 0; got, instances = got[2:], instances[1:] {
 		registration, assignments := got[0], got[1]
 		for _, g := range got[:2] {
 			if g.Err != nil && !errors.Is(g.Err, coordinator.ErrNoNode) {
 				return nil, g.Err
+			}
+		}
+		if registration.Err != nil && assignments.Stat.NumChildren > 0 { // A disconnected worker may still run its tasks.
+			name := task.InstanceName(instances[0])
+			if i := slices.IndexFunc(members, func(m member) bool { return m.WorkerName() == name }); i >= 0 {
+				members[i].registered = true
 			}
 		}
 		w := task.ParseRegistration(registration.Bytes)

@@ -76,7 +76,7 @@ func (d Direct) checkRemovals(ctx context.Context, ids []task.ID, names []string
 	return nil
 }
 
-// editNamed edits tasks that may be workflows.
+// editNamed edits tasks that may be workflows. It also extends the time limits of running tasks.
 func (d Direct) editNamed(ctx context.Context, ids []task.ID, e task.Edit, answered func(task.ID, error)) error {
 	tasks, err := d.Specs(ctx, ids)
 	if err != nil {
@@ -97,7 +97,24 @@ func (d Direct) editNamed(ctx context.Context, ids []task.ID, e task.Edit, answe
 	if len(others) == 0 {
 		return nil
 	}
-	return d.EditMany(ctx, others, e, answered)
+	var running []task.ID
+	err = d.EditMany(ctx, others, e, func(id task.ID, err error) {
+		if errors.Is(err, submit.ErrStarted) && changesOnlyTimeout(e) {
+			running = append(running, id)
+		} else {
+			answered(id, err)
+		}
+	})
+	for _, id := range running {
+		answered(id, d.ExtendTimeout(ctx, id, *e.Timeout))
+	}
+	return err
+}
+
+func changesOnlyTimeout(e task.Edit) bool {
+	hasTimeout := e.Timeout != nil
+	e.Timeout = nil
+	return hasTimeout && e.Priority == nil && !e.ChangesStart() && !e.ChangesPlacement()
 }
 
 // EditOne edits one task.

@@ -100,6 +100,13 @@ func (d Direct) Explain(ctx context.Context, id task.ID) (Explanation, error) {
 		return Explanation{}, err
 	}
 	e := NewExplanation(o, time.Now())
+	if NewTask(o.Task, time.Now()).Group == GroupActive {
+		disconnected, err := d.disconnectionReasons(ctx, id)
+		if err != nil {
+			return e, err
+		}
+		e.Reasons = append(disconnected, e.Reasons...)
+	}
 	health, err := d.StoreHealth(ctx)
 	e.Reasons = append(e.Reasons, storeReasons(o.Task, health)...)
 	return e, err

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/outbox"
 	"github.com/mwqueue/mw/jobscript"
@@ -241,6 +242,11 @@ func (d Direct) Describe(ctx context.Context, id task.ID, with Lookups) (Details
 		v.HookDetails, err = d.describeHook(ctx, t.Hook, with)
 	case c.Worker != "":
 		v.Current = &CurrentRun{c.Number, c.Worker, c.Assigned.UTC(), c.Cancelled.UTC(), t.Running || t.State == submit.StateCancelling}
+		if with.Pending && c.LostAfter > 0 {
+			v.Reasons, err = d.disconnectionReasons(ctx, id)
+		}
+	case with.Pending && v.Group == GroupActive && placement.ToleranceOf(&t.Spec).In(&task.Queue{}) > 0: // an array
+		v.Reasons, err = d.disconnectionReasons(ctx, id)
 	case with.Pending && (t.State == submit.StateWaiting || t.State == submit.StateHeld):
 		v.Pending = newPending(o, now)
 	}

@@ -28,7 +28,7 @@ type Worker struct {
 	Instance string `json:"instance"`         // Identifies one registration of the worker process.
 	Name     string `json:"name"`             // The worker's name, which stays the same across restarts.
 	State    string `json:"state"`            // The worker's health or drain state.
-	Reason   string `json:"reason,omitempty"` // Why the worker is unhealthy, suspect or quarantined.
+	Reason   string `json:"reason,omitempty"` // Why the worker is unhealthy, suspect or quarantined, or is gone but keeps its tasks.
 
 	// Activity is "free" or "busy" for a worker that is alive, and "leaving" for a draining worker.
 	// For any other worker it equals the State field.
@@ -61,6 +61,9 @@ func NewWorker(w submit.Worker) Worker {
 	switch {
 	case !w.Alive:
 		v.State, v.Activity, v.Since = WorkerGone, WorkerGone, time.Time{}
+		if w.LostAfter > 0 {
+			v.Reason = disconnectedText(w.LostAfter)
+		}
 	case w.Draining:
 		v.State, v.Activity = WorkerDraining, "leaving"
 	case w.Drained:
@@ -137,6 +140,7 @@ type QueueUpdate struct {
 	DefaultTimeout *task.Duration `json:"default_timeout,omitempty"` // The time limit of tasks without a timeout, or 0 for the maximum.
 	MaxTimeout     *task.Duration `json:"max_timeout,omitempty"`     // The longest timeout with which a task starts, or 0 for no limit.
 	HalfLife       *task.Duration `json:"half_life,omitempty"`       // The half-life of the owners' past usage, or 0 for the default.
+	LostAfter      *task.Duration `json:"lost_after,omitempty"`      // The default disconnection tolerance of commands, or 0 for none.
 	Preemptible    *bool          `json:"preemptible,omitempty"`     // Whether running commands are requeued for the tasks of other queues.
 }
 
@@ -157,6 +161,8 @@ func (u QueueUpdate) Validate() error {
 		return InvalidError("max-timeout must not be negative")
 	case u.HalfLife != nil && *u.HalfLife < 0:
 		return InvalidError("half-life must not be negative")
+	case u.LostAfter != nil && (*u.LostAfter < 0 || time.Duration(*u.LostAfter) > task.MaxLostAfter):
+		return InvalidError("lost-after must be from 0 to 30 days")
 	case u.DefaultTimeout != nil && u.MaxTimeout != nil && *u.MaxTimeout > 0 && *u.DefaultTimeout > *u.MaxTimeout:
 		return InvalidError("default-timeout must not be longer than the maximum timeout")
 	}
@@ -177,6 +183,7 @@ func (d Direct) UpdateQueue(ctx context.Context, name string, u QueueUpdate) (Qu
 		setIf(&q.DefaultTimeout, u.DefaultTimeout)
 		setIf(&q.MaxTimeout, u.MaxTimeout)
 		setIf(&q.HalfLife, u.HalfLife)
+		setIf(&q.LostAfter, u.LostAfter)
 		setIf(&q.Preemptible, u.Preemptible)
 		if q.Weight == 1 {
 			q.Weight = 0 // The default weight is stored as 0.

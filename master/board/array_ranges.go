@@ -155,7 +155,7 @@ func (p *planner) recoverRange(l lostUnit, w *worker) bool {
 	if a.Array == nil {
 		return false
 	}
-	blameless := w.massFailure && l.assignment.Lost < task.SuspectLost
+	blameless := w.leaving || w.massFailure && l.assignment.Lost < task.SuspectLost
 	a.Died(arrays.Loss{
 		Unit: l.unit.Elements(), Assignment: l.assignment, Owed: l.owed, Blameless: blameless, MaxLost: p.b.unrunnable.maxLost,
 	})

@@ -103,6 +103,7 @@ func (p *planner) bind(m *Move, c *capacity, deaths int) {
 	c.take(of)
 	of.unitStarted(&b.clock)
 	m.To, m.Timeout = c.worker, of.imposedTimeout()
+	m.LostAfter = of.toleranceOn(c.owner)
 	p.setSafeguards(m, c, of)
 	if m.Attempt <= 1 {
 		m.Waited = int64(b.units.waited(m.Unit.whole()) / time.Second)

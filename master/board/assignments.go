@@ -15,9 +15,10 @@ type assignment struct {
 	cancelled  bool  // the worker has been ordered to stop the unit
 	zxid       int64 // the creation zxid; 0 if unknown
 
-	began   time.Duration // clock.elapsed at its creation
-	imposed task.Duration // see [task.Assignment].Timeout
-	gpu     int           // for a GPU share, 1 plus its index in [placement.SharedGPUs]; 0 until one is chosen
+	began     time.Duration // clock.elapsed at its creation
+	imposed   task.Duration // see [task.Assignment].Timeout
+	lostAfter task.Duration // see [task.Assignment].LostAfter; 0 until the assignment is created or read
+	gpu       int           // for a GPU share, 1 plus its index in [placement.SharedGPUs]; 0 until one is chosen
 }
 
 // A stage tracks how far an assignment has been confirmed.
@@ -90,7 +91,7 @@ func (b *Board) assignmentCreated(m *Move, r *record) {
 	}
 	r.holders++
 	w.refused = 0
-	a.stage, a.zxid = created, m.Zxid
+	a.stage, a.zxid, a.lostAfter = created, m.Zxid, m.LostAfter
 	relisted := w.listing != a.since
 	if relisted && a.listing == w.listing {
 		a.stage = listed

@@ -1,6 +1,7 @@
 package board
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -199,7 +200,8 @@ func (b *Board) controlMove(verb string, u Unit, r *record, w *worker) (m Move, 
 	if w == nil {
 		return m, true
 	}
-	if m.From = w.name; (w.alive || b.workers.mustAwaitSession(w, u)) && w.reg.Cancels {
+	m.From, m.LostAfter = w.name, cmp.Or(w.assigned[u].lostAfter, b.classes.of(r).toleranceOn(w))
+	if (w.alive || b.workers.mustAwaitSession(w, u)) && w.reg.Cancels || !w.died && m.LostAfter > 0 {
 		m.Kind = CancelRunning
 	}
 	return m, w.registered || !w.alive

@@ -3,6 +3,7 @@ package board
 import (
 	"slices"
 
+	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/record/bulk"
 	"github.com/mwqueue/mw/task"
 )
@@ -23,6 +24,7 @@ func (q *bulkRequest) parseEdit(a *Answer) {
 	if err != nil {
 		q.invalid, q.targets, q.cursor = err.Error(), nil, bulk.Set{}.Cursor()
 	}
+	e.Extended = e.Timeout != nil && slices.Contains(a.Spec.Requires, placement.ToleranceCapability)
 	q.edit = new(e.Resolve(a.Submitted))
 }
 
@@ -31,15 +33,19 @@ func (p *planner) visitEdit(q *bulkRequest, u Unit, r *record) (closed bool) {
 	b := p.b
 	array, managed := b.arrays.byTask[u.Task], b.managed.byUnit[u]
 	switch {
-	case r.holders > 0,
-		array != nil && array.ranges > 0 && (q.edit.ChangesPlacement() || q.edit.ChangesStart()), // running elements are accounted with the old spec
+	case r.holders > 0 && !q.edit.Extended,
+		array != nil && !q.edit.Extended && array.ranges > 0 && (q.edit.ChangesPlacement() || q.edit.ChangesStart()), // running elements are accounted with the old spec
 		managed != nil && (managed.started || managed.stop != ""):
 		q.report.Unchanged.Add(uint32(u.Task))
 		q.report.Started.Add(uint32(u.Task))
 		return true
 	case r.readAt == 0:
 		if !r.beingRead() {
-			b.reads.addUrgent(Question{Unit: u, Read: SpecFirst})
+			read := Question{Unit: u, Read: SpecFirst}
+			if w := b.workers.holderOf(u, r); w != nil {
+				read = Question{Unit: u, Worker: w.name}
+			}
+			b.reads.addUrgent(read)
 		}
 	case managed != nil && managed.isDue && r.state == awaitingDeps: // the job shows whether the workflow has started
 	case p.budget > 0:
@@ -64,6 +70,9 @@ func (b *Board) editEnded(m Move, r *record, result Result) {
 	}
 	if r != nil {
 		b.reread(m.Unit, r, "")
+		if w := b.workers.holderOf(m.Unit, r); w != nil && w.alive { // Reservations depend on the new time limit.
+			b.reads.addUrgent(Question{Unit: m.Unit, Worker: w.name})
+		}
 	}
 }
 

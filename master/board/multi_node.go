@@ -192,7 +192,15 @@ func (p *planner) assignNodes(x candidate, avoid func(string) bool) bool {
 func (b *Board) sharesMoved(m *Move, result Result) {
 	t := &b.workers
 	if m.IsShare {
-		if w := t.byName[m.From]; w != nil && result != Refused { // After a refusal, the share stays until the next term.
+		switch w := t.byName[m.From]; {
+		case w == nil, result == Refused: // After a refusal, the share stays until the next term.
+		case m.LostAfter > 0 && result != Done:
+			if s, ok := w.shares[m.Unit]; ok {
+				s.removing = false
+				w.shares[m.Unit] = s
+				w.noteTolerance(m.Unit, m.LostAfter, m.Version)
+			}
+		default:
 			t.removeShare(w, m.Unit)
 		}
 		return
@@ -219,10 +227,14 @@ func (b *Board) sharesMoved(m *Move, result Result) {
 // removeDeadShares deletes the shares of a dead worker. The tasks' first workers then stop their attempts.
 func (p *planner) removeDeadShares(w *worker) {
 	for u, s := range w.shares {
-		if !w.alive && p.budget > 0 && s.stage != creating && !s.removing && !p.b.workers.mustAwaitSession(w, u) {
+		if !w.alive && p.budget > 0 && s.stage != creating && !s.removing && !p.b.workers.mustAwaitSession(w, u) && !w.mayStillRun(u) {
 			s.removing = true
 			w.shares[u] = s
-			p.add(Move{Kind: Unassign, Unit: u, From: w.name, IsShare: true})
+			m := Move{Kind: Unassign, Unit: u, From: w.name, IsShare: true, Disconnected: !w.died, Version: -1}
+			if waited, ok := w.absences[u]; ok {
+				m.Version = waited.version
+			}
+			p.add(m)
 		}
 	}
 }

@@ -30,6 +30,11 @@ type Move struct {
 
 	Safeguards task.Safeguards // set if the move assigns the unit
 	Timeout    task.Duration   // see [task.Assignment].Timeout
+	LostAfter  task.Duration   // see [task.Assignment].LostAfter
+
+	// Disconnected is true if the move deletes a share whose processes may be alive. If the share has a tolerance,
+	// and its version is not Version, the caller must instead set LostAfter and Version, and report Kept.
+	Disconnected bool
 
 	Starts   []byte          // the rate-limit state to persist with the assignment; see [task.Started]
 	KeyStart *keylimit.Start // the start under a rate limit per key, to persist with the assignment

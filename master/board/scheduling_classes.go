@@ -29,6 +29,8 @@ type classKey struct {
 
 	nodes   int           // the number of workers; 0 for one
 	timeout time.Duration // see [placement.RoundTimeout]
+
+	tolerance placement.Tolerance
 }
 
 func classKeyOf(s task.Spec) classKey {
@@ -39,6 +41,7 @@ func classKeyOf(s task.Spec) classKey {
 		k.nodes = s.Nodes
 	}
 	k.timeout = placement.RoundTimeout(s.Timeout)
+	k.tolerance = placement.ToleranceOf(&s)
 	switch len(s.Requires) {
 	case 0:
 	case 1:

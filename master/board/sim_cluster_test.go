@@ -31,9 +31,10 @@ type clusterSim struct {
 	arrays  map[task.Seq]*simArray
 	running simRuns
 
-	meanRunTime time.Duration
-	rejects     func(Move) Result // if set, it decides the result of each assignment
-	checked     bool              // every round is checked against a recomputation
+	meanRunTime  time.Duration
+	capabilities []string          // of the workers, besides arrays
+	rejects      func(Move) Result // if set, it decides the result of each assignment
+	checked      bool              // every round is checked against a recomputation
 
 	rounds, assigned, unfinished int
 	err                          error // the first violation
@@ -45,6 +46,8 @@ type simWorker struct {
 	units           map[Unit]*simRun
 	dead, isChanged bool
 	fails           bool // every attempt fails
+	lostAt          time.Time
+	version         int32 // of its assignments
 }
 
 type simJob struct {
@@ -67,6 +70,8 @@ type simRun struct {
 	workers []*simWorker // the first has the assignment, and the others have shares
 	owed    array.Owed
 	lost    int
+
+	lostAfter task.Duration
 }
 
 type simRuns []*simRun
@@ -141,6 +146,7 @@ func (s *clusterSim) join(n int) {
 		w.reg.Name, w.reg.Labels, w.reg.Offers = w.name, labels, maps.Clone(w.reg.Offers)
 		w.reg.Offers[task.Memory] += s.rng.Int64N(1 << 20)
 		w.reg.Knows, w.reg.Marks, w.reg.Cancels = []string{task.WordArray}, true, true
+		w.reg.Knows = append(w.reg.Knows, s.capabilities...)
 		s.workers[w.name], s.names = w, append(s.names, w.name)
 	}
 	s.listWorkers()
@@ -167,7 +173,7 @@ func (s *clusterSim) listWorkers() {
 // kill ends the sessions of workers.
 func (s *clusterSim) kill(names ...string) {
 	for _, name := range names {
-		s.workers[name].dead = true
+		s.workers[name].dead, s.workers[name].lostAt = true, s.now
 	}
 	s.listWorkers()
 }
@@ -231,6 +237,11 @@ func (s *clusterSim) round() (busy bool) {
 	for _, m := range append(moves, s.b.Outgoing()...) {
 		s.zxid++
 		m.Zxid = s.zxid
+		if m.Disconnected && s.deferShare(&m) {
+			s.b.MoveEnded(m, Kept)
+			continue
+		}
+		s.checkTolerance(m)
 		s.b.MoveEnded(m, s.execute(m))
 	}
 	s.b.DueBacklog()
@@ -331,7 +342,8 @@ func (s *clusterSim) answer(q Question) Answer {
 	}
 	if w := s.workers[q.Worker]; w != nil && w.units[q.Unit] != nil && w.units[q.Unit].workers[0] == w {
 		r := w.units[q.Unit]
-		a.Assigned, a.Owed, a.Assignment = true, r.owed, task.Assignment{Lost: r.lost}
+		a.Assigned, a.Owed, a.Assignment = true, r.owed, task.Assignment{Lost: r.lost, LostAfter: r.lostAfter}
+		a.Version = w.version
 	}
 	if known := s.arrays[q.Unit.Task]; known != nil {
 		a.Spec, a.Begun = known.spec, known.parts > 0
@@ -391,7 +403,7 @@ func (s *clusterSim) execute(m Move) Result {
 // start executes an assignment.
 func (s *clusterSim) start(m Move) {
 	took := time.Duration((0.5 + s.rng.Float64()) * float64(s.meanRunTime) * float64(m.Unit.starts()))
-	r := &simRun{unit: m.Unit, ends: s.now.Add(took), owed: array.Owed{Letters: m.Letters}, lost: m.Lost}
+	r := &simRun{unit: m.Unit, ends: s.now.Add(took), owed: array.Owed{Letters: m.Letters}, lost: m.Lost, lostAfter: m.LostAfter}
 	for _, name := range append([]string{m.To}, m.Workers...) {
 		w := s.workers[name]
 		if spec := &s.kinds[s.tasks[m.Unit.Task].kind]; s.checked && !s.b.units.classOf(m.Unit).isEligible(&w.reg) || w.dead || !w.reg.Serves(spec.QueueName()) {

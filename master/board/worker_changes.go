@@ -236,6 +236,9 @@ func (t *workerTable) setTimers(w *worker) {
 	if !w.alive && w.hasList && !w.seenAlive {
 		earliest(&waking, w.registrationDue())
 	}
+	for _, a := range w.absences {
+		earliest(&waking, a.until)
+	}
 	t.timers[wakingTimer].set(w, waking)
 	// Moving a silent timer to a later time costs more than the extra refresh that it saves.
 	if pending := w.timers[silentTimer].at; pending.IsZero() || !w.acceptsUnits() || !silent.IsZero() && silent.Before(pending) {

@@ -142,9 +142,9 @@ func (t *workerTable) recordDeath(w *worker) {
 }
 
 // excuse changes the outcome "lost" to "interrupted" if the worker died in a mass failure during
-// one of the task's first attempts. It returns any other outcome unchanged.
+// one of the task's first attempts, or if it was killed during a planned stop. It returns any other outcome unchanged.
 func (w *worker) excuse(r *record, o task.Outcome) task.Outcome {
-	if o == task.OutcomeLost && w.massFailure && r.attempts < task.SuspectLost {
+	if o == task.OutcomeLost && (w.leaving || w.massFailure && r.attempts < task.SuspectLost) {
 		return task.OutcomeInterrupted
 	}
 	return o
@@ -208,6 +208,9 @@ func (b *Board) assignedRead(q Question, r *record, a Answer) {
 	case r.holders > 1 || a.Spec.Control != "":
 		b.workers.markObsolete(w, q.Unit)
 	default:
+		if a.Spec.Edited != nil { // The time limit may have been extended since the assignment.
+			a.Assignment.Spec = a.Inline
+		}
 		b.recovery.addLost(lostUnit{
 			assignmentKey: assignmentKey{q.Unit, q.Worker}, assignment: a.Assignment, version: a.Version,
 			charged: a.Charged, cancelled: a.Cancelled, once: a.Spec.AtMostOnce, assignedAt: a.AssignedAt,
@@ -239,7 +242,7 @@ func (p *planner) recoverLost() {
 		}
 		switch a, ok := w.assigned[l.unit]; {
 		case !ok || a.stage == creating:
-		case b.workers.mustAwaitSession(w, l.unit):
+		case b.workers.mustAwaitSession(w, l.unit), w.mayStillRun(l.unit):
 			w.deferred = append(w.deferred, l)
 		case l.unit.IsRange():
 			if !p.recoverRange(l, w) {

@@ -57,7 +57,9 @@ type worker struct {
 	tally       Tally         // outcomes of its units since it died
 	diedAt      time.Duration // clock.elapsed at its death; 0 while it is alive
 	massFailure bool          // it died together with many other workers
-	deferred    []lostUnit    // units that cannot be recovered before its session expires
+	deferred    []lostUnit    // units that cannot be recovered before its session expires or their tolerance ends
+
+	absences map[Unit]absence // nil while the worker is alive
 
 	health   workerhealth.Worker
 	standing standing            // as of the latest round
@@ -97,6 +99,7 @@ func (w *worker) reset() {
 	w.pausedUntil, w.refused, w.tally, w.removalTried, w.deregistered = time.Time{}, 0, Tally{}, false, false
 	w.suspectSince, w.noSuspectsUntil, w.stopping, w.deferred, w.usage = time.Time{}, time.Time{}, nil, nil, nil
 	w.health, w.onTrial = workerhealth.Worker{}, false
+	w.absences = nil
 }
 
 // register applies the data of the worker's registration znode.
@@ -141,6 +144,7 @@ func (w *worker) setAlive(alive bool) {
 	t.alive += count(alive) - count(w.alive)
 	if w.alive = alive; alive {
 		w.seenAlive, w.diedAt, w.massFailure = true, 0, false
+		w.absences, w.deferred = nil, nil
 		t.casualties.update(w, false)
 	}
 	w.changed()

@@ -83,6 +83,22 @@ func Open(root, owner string) (*Tree, error) {
 	return t, nil
 }
 
+// Dir returns the directory of the parent cgroup, or "" for a nil Tree.
+func (t *Tree) Dir() string {
+	if t == nil {
+		return ""
+	}
+	return t.dir
+}
+
+// Adopt returns the tree that this process's previous program has opened, given the result of [Tree.Dir].
+func Adopt(dir, owner string) *Tree {
+	if dir == "" {
+		return nil
+	}
+	return &Tree{dir, owner}
+}
+
 // ownCgroup returns the path of the cgroup v2 that this process is in.
 func ownCgroup(root string) (string, error) {
 	text, _ := os.ReadFile(filepath.Join(root, "proc/self/cgroup"))

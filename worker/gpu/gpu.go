@@ -106,6 +106,21 @@ func (p *Pool) TakeShare(share int64) (d Devices, ok bool) {
 	return d, true
 }
 
+// Adopt allocates the devices that a running command already uses. The share is 0 for whole devices.
+func (p *Pool) Adopt(ids []string, share int64) Devices {
+	if p == nil {
+		return Devices{}
+	}
+	d := p.all
+	d.IDs, d.share = ids, share
+	for _, id := range ids {
+		if p.taken[id] = true; share > 0 {
+			p.shared[id] += share
+		}
+	}
+	return d
+}
+
 // Return frees devices that were allocated by Take or TakeShare.
 func (p *Pool) Return(d Devices) {
 	for _, id := range d.IDs {

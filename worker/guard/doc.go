@@ -30,6 +30,9 @@
 // more commands under that lease. Deadlines use the boot-time clock, which keeps running while the
 // machine is suspended.
 //
+// A command with a [Tolerance] outlives its lease by that time, unless its owner dies. An owner that
+// executes a new program keeps its guard; see [Launcher.Save].
+//
 // # Stopping a command
 //
 // SIGTERM from the owner reaches the command's group, descendants and orphans. The command then ends
@@ -58,7 +61,7 @@
 //
 // # Guarantees
 //
-// A command and all its descendants are dead at the lease's deadline, or slack later if the guard
+// A command and all its descendants are dead at the lease's deadline plus its tolerance, or slack later if the guard
 // is unresponsive. If the owner extends the lease only while no successor can exist, its commands
 // never overlap with a successor's.
 //
@@ -91,6 +94,8 @@
 //	  start     S  Request                  run a command
 //	  signal    K  command 8B, signal 4B    signal the command; 0 means that the owner is stopping
 //	  revoke    F  lease 8B                 end all leases up to this one and kill their commands
+//	  tolerate  O  Tolerance                applies to the next start frame
+//	  pause     P  number 8B                withhold all events; 0 ends the pause
 //	  warn      T  nanoseconds 8B           foreground only: send SIGTERM this long before the deadline
 //
 //	owner → sentinel (the same program as the guard; this frame selects the role)
@@ -106,6 +111,7 @@
 //	                                        repeated with 0 if a command outlasts its first process
 //	  interrupted  i  command 8B            a shutdown has begun; only if the owner asks for it
 //	  ended     e  End                      also sent for commands that failed to start
+//	  paused    p  number 8B                the last event before a pause
 //	  revoked   f  lease 8B                 all commands up to this lease are dead
 //
 // The owner assigns increasing numbers to its commands and its leases.

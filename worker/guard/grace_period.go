@@ -15,6 +15,9 @@ type stopState struct {
 	interrupted bool // a shutdown has started the grace period
 	killed      bool // the grace period is over
 
+	overdue bool  // the end of the command's tolerance has started the grace period
+	killAt  int64 // when the tolerance ends, on the boot-time clock; 0 while a lease can still renew it
+
 	searches int                // calls of terminate that are in progress
 	found    []proctree.Process // the processes that terminate has found
 
@@ -116,7 +119,7 @@ func (g *guard) tryEnd(c *child) bool {
 		return false
 	}
 	c.signalGroupLocked(syscall.SIGKILL)
-	c.reaped, c.end.Revoked = true, c.revoked && !c.end.finished
+	c.reaped, c.end.Revoked = true, (c.revoked || c.overdue) && !c.end.finished
 	g.lingering--
 	return true
 }

@@ -16,7 +16,7 @@ func (g *guard) extend(lease uint64, deadline int64) error {
 		return nil
 	}
 	g.lease, g.deadline = lease, deadline
-	return g.alarm.Set(deadline)
+	return g.enforceLocked()
 }
 
 // alarmLoop revokes the current lease when its deadline passes.
@@ -26,6 +26,7 @@ func (g *guard) alarmLoop() {
 		if g.lease > g.revoked && boottime.Now() >= g.deadline {
 			g.revokeLocked(g.lease)
 		}
+		_ = g.enforceLocked() // The alarm has been set successfully before.
 		g.mu.Unlock()
 	}
 }
@@ -34,6 +35,7 @@ func (g *guard) revoke(lease uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.revokeLocked(lease)
+	_ = g.enforceLocked() // The alarm has been set successfully before.
 }
 
 // revokeLocked ends all leases up to the given number and kills their commands. The commands'
@@ -41,8 +43,11 @@ func (g *guard) revoke(lease uint64) {
 func (g *guard) revokeLocked(lease uint64) {
 	g.revoked = max(g.revoked, lease)
 	g.killing = g.revoked
+	if g.lease <= g.revoked { // Tolerances count from the actual end of the lease.
+		g.deadline = min(g.deadline, boottime.Now())
+	}
 	for _, c := range g.children {
-		if c.Lease > g.revoked || c.reaped {
+		if c.Lease > g.revoked || c.reaped || g.outlivesLeaseLocked(c) {
 			continue
 		}
 		c.revoked = true
@@ -55,8 +60,13 @@ func (g *guard) revokeLocked(lease uint64) {
 
 // reportRevokedLocked sends the "revoked" frame once all processes of the revoked lease are dead.
 func (g *guard) reportRevokedLocked() {
-	if g.killing == 0 || len(g.forking) > 0 || len(g.pids) > 0 || g.lingering > 0 || g.orphanCount > 0 {
+	if g.killing == 0 || len(g.forking) > 0 || g.orphanCount > 0 {
 		return
+	}
+	for _, c := range g.children {
+		if c.revoked && c.pid != 0 && !c.reaped {
+			return
+		}
 	}
 	g.events.send(appendNumber(nil, frameRevoked, g.killing))
 	g.killing = 0

@@ -94,29 +94,39 @@ func (s *sentinel) add(instance string) error {
 
 // ensureRunningLocked starts the sentinel process unless it is running.
 func (s *sentinel) ensureRunningLocked() error {
-	if s.cmd != nil {
-		select {
-		case <-s.dead:
-		default:
-			return nil
-		}
+	if s.isRunningLocked() {
+		return nil
 	}
 	cmd := helperCommand(s.argv)
 	cmd.Stdin, cmd.ExtraFiles = s.r, s.held
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start sentinel process: %w", err)
 	}
+	s.watchLocked(cmd)
+	s.send("") // the first frame selects the sentinel role
+	for _, instance := range s.instances {
+		s.send(instance)
+	}
+	return nil
+}
+
+func (s *sentinel) isRunningLocked() bool {
+	select {
+	case <-s.dead:
+		return false
+	default:
+		return s.cmd != nil
+	}
+}
+
+// watchLocked makes a running process the sentinel.
+func (s *sentinel) watchLocked(cmd *exec.Cmd) {
 	dead := make(chan struct{})
 	go func() {
 		defer close(dead)
 		_ = cmd.Wait()
 	}()
 	s.cmd, s.dead = cmd, dead
-	s.send("") // the first frame selects the sentinel role
-	for _, instance := range s.instances {
-		s.send(instance)
-	}
-	return nil
 }
 
 // send writes an instance name to the pipe. It never blocks.

@@ -23,6 +23,10 @@ const (
 	frameRevoke = 'F'
 	frameWarn   = 'T'
 
+	frameTolerate = 'O'
+	framePause    = 'P'
+	framePaused   = 'p'
+
 	frameSentinel = 'W'
 	frameClean    = 'N'
 
@@ -140,6 +144,8 @@ type outbox struct {
 	mu       sync.Mutex // protects the fields below
 	nonEmpty sync.Cond  // signaled when the waiting buffer becomes non-empty
 	waiting  []byte
+	paused   bool
+	withheld []byte // the frames that were sent during the pause
 }
 
 func (o *outbox) init(out io.Writer) error {
@@ -160,6 +166,14 @@ func (o *outbox) init(out io.Writer) error {
 func (o *outbox) send(frame []byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if o.paused {
+		o.withheld = append(o.withheld, frame...)
+	} else {
+		o.sendLocked(frame)
+	}
+}
+
+func (o *outbox) sendLocked(frame []byte) {
 	if len(o.waiting) == 0 {
 		frame = o.write(frame)
 	}

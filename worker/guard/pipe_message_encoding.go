@@ -42,6 +42,8 @@ type Request struct {
 	// Mask lists secret values. The guard replaces them in the output before it stores anything.
 	Mask []string
 
+	Tolerance Tolerance
+
 	id  uint64 // the command's number
 	tag string // tagOf(Env)
 }

@@ -114,14 +114,15 @@ func (g *guard) exitedLocked(c *child, status syscall.WaitStatus) {
 		c.end.Code = status.ExitStatus()
 	}
 	hold := g.holdLocked(c)
-	if c.revoked || !c.stopping && (c.killed || hold <= 0) {
+	// A surviving command may have the same tag. Lingering identifies the orphans of a revoked command exactly.
+	if c.revoked && !g.hasSurvivorsLocked() || !c.revoked && !c.stopping && (c.killed || hold <= 0) {
 		// The group's ID is not reused while it has members, nor before the PID space wraps around.
 		c.signalGroupLocked(syscall.SIGKILL)
-		c.reaped, c.end.Revoked = true, c.revoked
+		c.reaped, c.end.Revoked = true, c.revoked || c.overdue
 		return
 	}
 	c.lingering, c.holdUntil = true, time.Now().Add(hold)
-	c.end.finished = !c.stopping && !c.end.Terminated()
+	c.end.finished = !c.stopping && !c.revoked && !c.end.Terminated()
 	g.lingering++
 	g.events.send(appendCommand(nil, frameStarted, c.id, 0)) // The PID may be reused.
 }
@@ -175,13 +176,14 @@ func (g *guard) sweepLocked() {
 	if len(list) > 0 {
 		list, live = g.withoutCommands(list)
 	}
-	again := false
+	again, dying := false, 0
 	for _, pid := range list {
 		dies, unsure := len(live) == 0, false
 		if !dies {
 			dies, unsure = g.isLeftoverLocked(pid, live)
 		}
 		if dies {
+			dying++
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 			_ = syscall.Kill(-pid, syscall.SIGKILL) // also kill its process group, if it is a group leader
 		}
@@ -194,7 +196,7 @@ func (g *guard) sweepLocked() {
 
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.orphanCount = len(list)
+	g.orphanCount = dying
 	g.reportRevokedLocked()
 }
 
@@ -224,12 +226,12 @@ func (g *guard) withoutCommands(children []int) (list []int, live map[string]boo
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	list = slices.DeleteFunc(children, func(pid int) bool { return g.pids[pid] != nil })
-	if g.killing != 0 || len(g.pids)+len(g.forking)+g.lingering == 0 {
+	if len(g.pids)+len(g.forking)+g.lingering == 0 {
 		return list, nil
 	}
 	live = make(map[string]bool, len(g.children))
 	for _, c := range g.children {
-		if !c.reaped {
+		if !c.reaped && !c.revoked {
 			live[c.tag] = true
 		}
 	}

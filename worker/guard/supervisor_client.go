@@ -92,11 +92,15 @@ func (l *Launcher) Start(ctx context.Context, r Request) (*Command, error) {
 			return nil, err
 		}
 		if p != nil {
-			c := &Command{id: l.commands.Add(1), tag: r.tag, link: p, ended: make(chan End, 1), interrupted: make(chan struct{}, 1)}
+			c := newCommand(l.commands.Add(1), r.tag, p)
 			r.id = c.id
 			l.Expect(instanceOf(r.tag))
 			if p.add(c) {
-				p.write(appendFrame(make([]byte, 0, typicalRequestSize), frameStart, r.append))
+				frames := make([]byte, 0, typicalRequestSize)
+				if r.Tolerance.Kill > 0 {
+					frames = appendTolerance(frames, r.Tolerance)
+				}
+				p.write(appendFrame(frames, frameStart, r.append))
 				return c, nil
 			}
 		}
@@ -135,7 +139,7 @@ func bootDeadline(t time.Time) int64 {
 // commands. This also happens when a lease expires, for example while this process is stopped.
 func (l *Launcher) Revoked() <-chan uint64 { return l.revoked }
 
-// Revoke kills every command of the lease and waits until they are dead. If the guard does not
+// Revoke kills the lease's commands that have no [Tolerance], and waits until they are dead. If the guard does not
 // respond in time, it is killed.
 func (l *Launcher) Revoke(number uint64) {
 	l.mu.Lock()
@@ -292,6 +296,13 @@ type Command struct {
 	ended chan End // buffered; receives exactly one value
 
 	interrupted chan struct{} // buffered; receives a value before the ended channel if there is a shutdown
+
+	sampler atomic.Pointer[procusage.Sampler] // set by Wait
+	earlier procusage.Usage                   // measured by the owner's previous programs
+}
+
+func newCommand(id uint64, tag string, p *link) *Command {
+	return &Command{id: id, tag: tag, link: p, ended: make(chan End, 1), interrupted: make(chan struct{}, 1)}
 }
 
 // Wait waits for the command to exit. If ctx is done first, Wait sends SIGTERM to all of the command's
@@ -299,7 +310,8 @@ type Command struct {
 // cause in that case, [ErrShutdown] after a shutdown, and nil if the command exited by itself.
 func (c *Command) Wait(ctx context.Context, grace time.Duration) (e End, cause error) {
 	sampler := procusage.Start(c.PID)
-	defer func() { e.Usage = e.Usage.Max(sampler.Stop()) }()
+	c.sampler.Store(sampler)
+	defer func() { e.Usage = e.Usage.Max(sampler.Stop()).Max(c.earlier) }()
 	select {
 	case e = <-c.ended:
 	case <-c.interrupted:

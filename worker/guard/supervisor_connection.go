@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -24,9 +25,14 @@ type link struct {
 	cmd       *exec.Cmd
 	log       zerolog.Logger
 	onRevoked func(lease uint64)
-	in        *os.File
+	in, out   *os.File
+	events    *rawio.Stream
 	requests  *rawio.Stream // non-blocking writer for the request pipe
 	dead      chan struct{} // closed by readLoop when the process is dead
+
+	pauses    uint64        // the number of the latest pause; owned by Launcher.Save
+	lastPause atomic.Uint64 // the latest pause that the guard has acknowledged
+	paused    chan struct{} // signaled after lastPause has changed
 
 	writing sync.Mutex // serializes writes to the request pipe
 
@@ -55,26 +61,36 @@ func startLink(cmd *exec.Cmd, connect connectFunc, onRevoked func(uint64), log z
 	}
 	defer outW.Close()
 	connect(cmd, inR, outW)
-	requests, inErr := rawio.NewStream(inW)
-	events, outErr := rawio.NewStream(outR)
-	if err = errors.Join(inErr, outErr); err == nil {
+	p, err := newLink(cmd, inW, outR, onRevoked, log)
+	if err == nil {
 		err = cmd.Start()
 	}
 	if err != nil {
 		return nil, errors.Join(err, inW.Close(), outR.Close())
 	}
-	p := &link{
-		cmd: cmd, log: log, onRevoked: onRevoked, in: inW, requests: requests, dead: make(chan struct{}),
-		commands: make(map[uint64]*Command), waiting: make(map[uint64]chan struct{}),
-	}
-	p.alarm = time.AfterFunc(time.Hour, p.check) // stopped by handleDeath
-	go p.readLoop(outR, events)                  // exits when the guard dies
+	p.listen()
 	return p, nil
 }
 
+func newLink(cmd *exec.Cmd, in, out *os.File, onRevoked func(uint64), log zerolog.Logger) (*link, error) {
+	requests, inErr := rawio.NewStream(in)
+	events, outErr := rawio.NewStream(out)
+	return &link{
+		cmd: cmd, log: log, onRevoked: onRevoked, in: in, out: out, requests: requests, events: events,
+		dead: make(chan struct{}), paused: make(chan struct{}, 1),
+		commands: make(map[uint64]*Command), waiting: make(map[uint64]chan struct{}),
+	}, errors.Join(inErr, outErr)
+}
+
+// listen starts handling the events of a running guard.
+func (p *link) listen() {
+	p.alarm = time.AfterFunc(time.Hour, p.check) // stopped by handleDeath
+	go p.readLoop()                              // exits when the guard dies
+}
+
 // readLoop handles the guard's events until the pipe closes, and then cleans up after the guard.
-func (p *link) readLoop(out *os.File, stream *rawio.Stream) {
-	events := newFrameReader(stream)
+func (p *link) readLoop() {
+	events := newFrameReader(p.events)
 	for {
 		kind, payload, err := events.next()
 		if err == nil {
@@ -88,7 +104,7 @@ func (p *link) readLoop(out *os.File, stream *rawio.Stream) {
 	awaitExit(p.cmd)
 	p.handleDeath()
 	_ = p.cmd.Wait()
-	_ = out.Close()
+	_ = p.out.Close()
 	_ = p.in.Close()
 	close(p.dead)
 }
@@ -108,6 +124,13 @@ func (p *link) handle(kind byte, payload []byte) error {
 	switch kind {
 	case frameReady:
 		p.ready = true
+	case framePaused:
+		number, err := decodeNumber(payload)
+		if err != nil {
+			return err
+		}
+		p.lastPause.Store(number)
+		wakeup.Send(p.paused)
 	case frameExtended:
 		lease, deadline, err := decodeLease(payload)
 		if err != nil {

@@ -63,6 +63,7 @@ type guard struct {
 
 	reportsUsage bool // see usageEnv
 	shutdown     shutdownState
+	tolerance    Tolerance // for the next command; owned by readLoop
 
 	// The forked channel wakes an idle reapLoop, and the begun channel wakes an idle monitorLoop.
 	forked, begun chan struct{}
@@ -84,7 +85,7 @@ type guard struct {
 	deadline    int64             // the lease's deadline, on the boot-time clock
 	revoked     uint64            // all leases up to this number have ended
 	killing     uint64            // a revoked lease whose processes may still be alive, or 0
-	orphanCount int               // number of orphans that sweepLocked last found
+	orphanCount int               // number of orphans that sweepLocked last killed
 	lingering   int               // number of commands that linger; see stopState
 	closing     bool
 
@@ -215,7 +216,18 @@ func (g *guard) serve(kind byte, payload []byte) error {
 		if err := c.decode(payload); err != nil {
 			return err
 		}
+		c.Tolerance, g.tolerance = g.tolerance, Tolerance{}
 		g.start(c)
+	case frameTolerate:
+		var err error
+		g.tolerance, err = decodeTolerance(payload)
+		return err
+	case framePause:
+		number, err := decodeNumber(payload)
+		if err != nil {
+			return err
+		}
+		g.events.pause(number)
 	case frameSignal:
 		id, sig, err := decodeCommand(payload)
 		if err != nil {
@@ -244,9 +256,17 @@ func (g *guard) signal(id uint64, sig syscall.Signal) {
 		g.shutdown.confirmed = true
 		g.checkShutdownLocked()
 	case c == nil || c.reaped: // already exited
-	case c.pid == 0:
-		c.signal = sig
+	case c.overdue && sig == syscall.SIGTERM: // already in its grace period
 	default:
+		g.deliverLocked(c, sig)
+	}
+}
+
+// deliverLocked signals an unfinished command, or keeps the signal until the command starts.
+func (g *guard) deliverLocked(c *child, sig syscall.Signal) {
+	if c.pid == 0 {
+		c.signal = sig
+	} else {
 		g.signalLocked(c, sig)
 	}
 }

@@ -119,6 +119,7 @@ func (s *Sockets) makeLocked() (*Socket, error) {
 	}
 	s.created++
 	path := filepath.Join(s.dir, strconv.Itoa(s.created))
+	_ = os.Remove(path) // an idle socket of the worker's previous program
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
 		return nil, err

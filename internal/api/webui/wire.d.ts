@@ -489,6 +489,7 @@ export interface TaskRequest {
   "key"?: string;
   "key-for"?: string | number;
   "label"?: Record<string, string | number | boolean>;
+  "lost_after"?: string | number;
   "max-delay"?: string | number;
   "max-fails"?: number;
   "max-mem"?: string | number | boolean;
@@ -803,6 +804,7 @@ export interface DashboardQueueActivity {
   "effective_weight": number;
   "failed": number;
   "half_life"?: string | number;
+  "lost_after"?: string | number;
   "max_timeout"?: string | number;
   "max_waiting"?: number;
   "max_waiting_bytes"?: number;
@@ -1200,6 +1202,7 @@ export interface OpsQueueInfo {
   "default_timeout"?: string | number;
   "effective_weight": number;
   "half_life"?: string | number;
+  "lost_after"?: string | number;
   "max_timeout"?: string | number;
   "max_waiting"?: number;
   "max_waiting_bytes"?: number;
@@ -1216,6 +1219,7 @@ export interface OpsQueueUpdate {
   "default_timeout"?: string | number;
   "half_life"?: string | number;
   "limit"?: number;
+  "lost_after"?: string | number;
   "max_timeout"?: string | number;
   "max_waiting"?: number;
   "max_waiting_bytes"?: number;
@@ -1683,6 +1687,7 @@ export interface TaskSpec {
   "key"?: string;
   "key_for"?: string | number;
   "labels"?: Record<string, string>;
+  "lost_after"?: string | number;
   "max_mem"?: number;
   "name"?: string;
   "needs"?: Record<string, number>;

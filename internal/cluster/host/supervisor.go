@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"runtime"
 	"slices"
 	"syscall"
@@ -89,13 +90,21 @@ func (s Supervisor) runOnce(ctx context.Context, process string) (exitCode int, 
 	}
 	exited := make(chan error, 1)
 	go func() { exited <- cmd.Wait() }()
-	select {
-	case err = <-exited:
-	case <-s.Hurry:
-		if ctx.Err() != nil { // Only the process that is stopping receives the second signal.
-			_ = cmd.Cancel()
-		}
-		err = <-exited
+	reloads := make(chan os.Signal, 1)
+	if process == "worker" {
+		signal.Notify(reloads, syscall.SIGUSR2)
+		defer signal.Stop(reloads)
 	}
-	return cmd.ProcessState.ExitCode(), err
+	for hurry := s.Hurry; ; {
+		select {
+		case err = <-exited:
+			return cmd.ProcessState.ExitCode(), err
+		case sig := <-reloads:
+			_ = cmd.Process.Signal(sig)
+		case <-hurry:
+			if hurry = nil; ctx.Err() != nil { // Only the process that is stopping receives the second signal.
+				_ = cmd.Cancel()
+			}
+		}
+	}
 }

@@ -93,9 +93,9 @@ type Container struct {
 	removal  removal
 	fifo     *os.File // the write end, without which opening Stdin would block
 	listener *net.UnixListener
-	conn     chan *net.UnixConn // receives init's connection, or is closed without it
-	report   chan *Report       // receives nil if init sent no valid report
-	removed  bool               // the runtime has deleted the container
+	conn     chan *net.UnixConn           // receives init's connection, or is closed without it
+	running  atomic.Pointer[net.UnixConn] // that connection, once the request has been sent
+	removed  bool                         // the runtime has deleted the container
 }
 
 // Prepare creates the control directory of a new container. The caller must call [Container.Close].
@@ -104,7 +104,7 @@ func (r *Runtime) Prepare(o Options) (_ *Container, err error) {
 		return nil, err
 	}
 	name := r.prefix + randomWord()
-	c := &Container{Path: r.path, Env: clientEnv(&o), dir: filepath.Join(r.dir, name), conn: make(chan *net.UnixConn, 1), report: make(chan *Report, 1)}
+	c := &Container{Path: r.path, Env: clientEnv(&o), dir: filepath.Join(r.dir, name), conn: make(chan *net.UnixConn, 1)}
 	c.runtime = r
 	h := hostFor(o.As, c.Env)
 	if c.Argv, err = r.arguments(&o, h, name, c.dir); err != nil {
@@ -159,28 +159,18 @@ func (c *Container) createFiles(as *syscall.Credential) error {
 	return errors.Join(os.Chown(short, uid, gid), os.Chown(c.Stdin, uid, gid), os.Chmod(c.dir, traversable))
 }
 
-// serve sends the request to init and receives the report. It accepts only one connection.
+// serve sends the request to init. It accepts only one connection.
 func (c *Container) serve(req request) {
-	defer close(c.report)
 	conn, err := c.listener.AcceptUnix()
 	_ = c.listener.Close()
 	if err != nil {
 		close(c.conn)
 		return
 	}
-	defer conn.Close()
 	c.conn <- conn
 	c.runtime.hasWorked.Store(true)
-	if json.NewEncoder(conn).Encode(req) != nil {
-		return
-	}
-	in := bufio.NewReader(io.LimitReader(conn, maxReport))
-	first, err := in.Peek(1)
-	c.terminated.Store(err == nil && first[0] == terminationNotice)
-	var report Report
-	if json.NewDecoder(in).Decode(&report) == nil {
-		c.report <- &report
-	}
+	_ = json.NewEncoder(conn).Encode(req) // Finish detects a broken connection.
+	c.running.Store(conn)
 }
 
 // Terminated reports whether the container has received SIGTERM. Call it after [Container.Finish].
@@ -189,19 +179,25 @@ func (c *Container) Terminated() bool { return c.terminated.Load() }
 // Finish waits until the command is dead. Call it once, after the client has exited. The code
 // parameter is the client's exit code, or -1 if the client was killed.
 func (c *Container) Finish(code int) (Report, State) {
-	_ = c.listener.Close()
+	if c.listener != nil {
+		_ = c.listener.Close()
+	}
 	conn := <-c.conn
 	if conn == nil {
 		return Report{}, NotStarted
 	}
+	defer conn.Close()
 	_ = conn.CloseWrite()
 	_ = conn.SetDeadline(time.Now().Add(stopTimeout))
-	report := <-c.report
-	if report == nil {
+	in := bufio.NewReader(io.LimitReader(conn, maxReport)) // The report has waited in the socket's buffer.
+	first, err := in.Peek(1)
+	c.terminated.Store(err == nil && first[0] == terminationNotice)
+	var report Report
+	if json.NewDecoder(in).Decode(&report) != nil {
 		return Report{}, Started
 	}
 	c.removed = code == report.Code
-	return *report, Reported
+	return report, Reported
 }
 
 // Close deletes the container, unless its client has done so. After an error, [RemoveLeftovers]

@@ -48,14 +48,19 @@ func (r *Runtime) startJanitor() error {
 	if err != nil {
 		return fmt.Errorf("start the process that deletes containers: %w", err)
 	}
-	r.janitor = pipe
+	r.watchJanitorLocked(cmd.Process, pipe)
+	return nil
+}
+
+func (r *Runtime) watchJanitorLocked(process *os.Process, pipe io.Closer) {
+	r.janitor, r.janitorPID = pipe, process.Pid
 	go func() { // exits with the janitor
-		_ = cmd.Wait()
+		_, _ = process.Wait()
+		_ = pipe.Close()
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.janitor = nil
 	}()
-	return nil
 }
 
 // Close makes the janitor process exit. Call it after all containers are closed. It does nothing if

@@ -51,6 +51,8 @@ type Runtime struct {
 	prefix  string     // starts the name of each container; unique to this Runtime
 	mu      sync.Mutex // protects janitor
 	janitor io.Closer  // the stdin of the janitor process, or nil if it is not running
+
+	janitorPID int // guarded by mu
 }
 
 // Find returns the chosen runtime, or nil if the choice is [None] or empty. It searches the PATH

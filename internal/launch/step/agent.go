@@ -151,6 +151,9 @@ func (a *agent) accept(ctx context.Context) <-chan incoming {
 				time.Sleep(10 * time.Millisecond) // The process may be out of file descriptors.
 				continue
 			}
+			if tcp, ok := raw.(*net.TCPConn); ok && len(a.cfg.Command) == 0 {
+				_ = tcp.SetKeepAlive(false) // see Endpoint.Supervised
+			}
 			go func() {
 				in := incoming{conn: tls.Server(raw, a.tls)}
 				in.stream = newStream(in.conn)

@@ -40,6 +40,10 @@ type Node struct {
 type Endpoint struct {
 	Addrs []string `json:"addrs,omitempty"` // alternatives, best first
 	Key   string   `json:"key,omitempty"`   // the agent's public key
+
+	// Supervised is true if the workers detect the agent's death. TCP keepalives are then off, because they
+	// would end a step during a partition that the task tolerates.
+	Supervised bool `json:"supervised,omitempty"`
 }
 
 // An AgentConfig configures [RunAgent].

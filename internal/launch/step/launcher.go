@@ -113,10 +113,14 @@ func (e Endpoint) dial(ctx context.Context, key PrivateKey) (io.ReadWriteCloser,
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
+	dialer := tls.Dialer{Config: config}
+	if e.Supervised {
+		dialer.NetDialer = &net.Dialer{KeepAlive: -1}
+	}
 	won, failed := make(chan net.Conn), make(chan error, len(e.Addrs))
 	for i, addr := range e.Addrs {
 		timer := time.AfterFunc(time.Duration(i)*dialStagger, func() {
-			conn, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", addr)
+			conn, err := dialer.DialContext(ctx, "tcp", addr)
 			if err != nil {
 				failed <- err
 				return

@@ -188,6 +188,10 @@ var Table = []Option{{
 	Help:  "when stopping the command, wait `D` between SIGTERM and SIGKILL; at most 1h",
 	Field: Field{"Grace", Public | Unsealed}, Use: Command, parse: parseGrace,
 }, {
+	Name: "lost-after", Type: Duration, Group: Timing, Example: "10m", Default: "the queue's setting", Capability: "lost_after",
+	Help:  "keep the command running for up to `D` while its worker is disconnected, and reassign it only then",
+	Field: Field{"LostAfter", Public | Unsealed}, Use: Command,
+}, {
 	Name: "on-failure", Type: Text, Group: Hooks, Example: "./alert.sh", Capability: "hooks",
 	Help:  "submit `CMD` if the task fails and has no retries left; the hook gets the environment variables MW_ENDED_ID, MW_ENDED_NAME, MW_ENDED_STATE, MW_ENDED_EXIT, MW_ENDED_ATTEMPTS and MW_ENDED_OUTPUT (a file)",
 	Field: Field{"OnFailure", Unsealed}, Use: TopLevel, parse: parseHook,

@@ -1,7 +1,7 @@
 package parent
 
 import (
-	"bufio"
+	"bytes"
 	"encoding/json"
 	"errors"
 	"net"
@@ -32,52 +32,90 @@ const (
 )
 
 // A server serves one connection.
-type server struct{ conn net.Conn }
+type server struct {
+	attempt *Attempt
+	conn    net.Conn
+
+	mu      sync.Mutex // held from a read until its response, so that Attempt.Save loses no request
+	unread  []byte     // an incomplete request
+	reclaim func()     // nil unless the connection has lent the slot
+}
 
 // Serve serves a command's connection in the background until it closes or the attempt ends. It closes the file.
 func (a *Attempt) Serve(f *os.File) {
 	defer f.Close()
-	conn, err := net.FileConn(f)
-	if err != nil {
-		return
+	if conn, err := net.FileConn(f); err == nil {
+		(&server{attempt: a, conn: conn}).start("\n")
 	}
+}
+
+// start sends the greeting and serves the connection in the background.
+func (s *server) start(greeting string) {
+	a := s.attempt
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.ended || len(a.conns) >= maxConns {
-		_ = conn.Close()
+		_ = s.conn.Close()
 		return
 	}
 	if a.conns == nil {
 		a.conns = make(map[*server]bool)
 	}
-	s := &server{conn}
 	a.conns[s] = true
+	s.mu.Lock()
 	go func() {
-		s.run(a)
+		defer s.conn.Close()
+		_, _ = s.conn.Write([]byte(greeting)) // The read reports a broken connection.
+		s.mu.Unlock()
+		if raw, err := s.conn.(syscall.Conn).SyscallConn(); err == nil {
+			_ = raw.Read(s.serveAvailable)
+		}
 		a.mu.Lock()
-		defer a.mu.Unlock()
 		delete(a.conns, s)
+		a.mu.Unlock()
+		s.setLending(false)
 	}()
 }
 
-func (s *server) run(a *Attempt) {
-	defer s.conn.Close()
-	reclaim := func() {}
-	defer func() { reclaim() }()
-	lines := bufio.NewScanner(s.conn)
-	lines.Buffer(nil, maxRequest)
-	for _, err := s.conn.Write([]byte("\n")); err == nil && lines.Scan(); {
-		var r request
-		if json.Unmarshal(lines.Bytes(), &r) != nil {
-			return
+// serveAvailable responds to the requests that have arrived, and reports whether the connection has ended.
+func (s *server) serveAvailable(fd uintptr) (ended bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for buffer := make([]byte, 4<<10); len(s.unread) < maxRequest; {
+		n, err := syscall.Read(int(fd), buffer)
+		if n <= 0 {
+			return err != syscall.EAGAIN
 		}
-		if r.Lend != nil {
-			if reclaim(); *r.Lend {
-				reclaim = a.Lend()
+		s.unread = append(s.unread, buffer[:n]...)
+		complete := bytes.LastIndexByte(s.unread, '\n') + 1
+		for line := range bytes.Lines(s.unread[:complete]) {
+			if s.respond(line) != nil {
+				return true
 			}
 		}
-		adoption, _ := a.Adopt(r.Digests) // An Attempt returns no errors.
-		err = json.NewEncoder(s.conn).Encode(adoption)
+		s.unread = s.unread[complete:]
+	}
+	return true
+}
+
+func (s *server) respond(line []byte) error {
+	var r request
+	if err := json.Unmarshal(line, &r); err != nil {
+		return err
+	}
+	if r.Lend != nil {
+		s.setLending(*r.Lend)
+	}
+	adoption, _ := s.attempt.Adopt(r.Digests) // An Attempt returns no errors.
+	return json.NewEncoder(s.conn).Encode(adoption)
+}
+
+func (s *server) setLending(lending bool) {
+	if s.reclaim != nil {
+		s.reclaim()
+	}
+	if s.reclaim = nil; lending {
+		s.reclaim = s.attempt.Lend()
 	}
 }
 

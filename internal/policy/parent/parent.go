@@ -145,6 +145,6 @@ func (a *Attempt) End() {
 	a.ended = true
 	a.setLendingLocked(false)
 	for s := range a.conns {
-		_ = s.conn.Close() // The server's goroutine exits.
+		go s.conn.Close() // Close waits for a request that is being served, which needs a.mu.
 	}
 }

@@ -34,6 +34,8 @@ type Share struct {
 	Attempt int    `json:"attempt"`
 	First   string `json:"first"` // the worker instance that runs the command
 
+	LostAfter string `json:"lost_after,omitempty"` // the disconnection tolerance, as in an assignment
+
 	LauncherKey string   `json:"launcher_key,omitempty"`
 	Addrs       []string `json:"addrs,omitempty"`
 	AgentKey    string   `json:"agent_key,omitempty"`

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"time"
 )
 
 // MaxRequests is the number of requests that one worker's record can hold.
@@ -22,6 +23,10 @@ type Request struct {
 	Positions [][2]int `json:"positions,omitempty"`
 
 	Action
+
+	// Timeout, if set, replaces the action. It extends the commands' time limit, or removes it if it is 0.
+	Timeout *time.Duration `json:"timeout_ns,omitempty"`
+
 	Answer *Answer `json:"answer,omitempty"`
 }
 

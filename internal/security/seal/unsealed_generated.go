@@ -46,6 +46,7 @@ func clearUnsealed(s *task.Spec) {
 	s.FailOn = nil
 	s.AtMostOnce = false
 	s.Grace = 0
+	s.LostAfter = 0
 	s.OnFailure = nil
 	s.OnSuccess = nil
 }

@@ -37,6 +37,7 @@ type Current struct {
 	Number              int
 	Worker              string
 	Assigned, Cancelled time.Time
+	LostAfter           time.Duration
 }
 
 // A Locator returns the active master's view of the workers that may hold the given tasks, or false if the master
@@ -284,7 +285,8 @@ func (all Assignments) Current(ctx context.Context, s *coordinator.Session, id t
 	if errors.Is(err, coordinator.ErrNoAuth) {
 		err = nil
 	}
-	cur.Number, *since = task.ParseAssignment(data).Attempt, stat.Ctime
+	assigned := task.ParseAssignment(data)
+	cur.Number, cur.LostAfter, *since = assigned.Attempt, time.Duration(assigned.LostAfter), stat.Ctime
 	if err != nil || cur.Number > 0 {
 		return cur, err
 	}

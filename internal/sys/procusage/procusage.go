@@ -76,6 +76,16 @@ func (s *Sampler) sample() {
 	}
 }
 
+// Peak returns the highest usage so far. A nil Sampler has none.
+func (s *Sampler) Peak() Usage {
+	if s == nil {
+		return Usage{}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.peak
+}
+
 // Stop ends the sampling and returns the highest values.
 func (s *Sampler) Stop() Usage {
 	s.mu.Lock()

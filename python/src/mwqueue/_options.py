@@ -86,6 +86,7 @@ class CommandOptions(Options, total=False):
     retry_on: int | str | Sequence[int | str]
     fail_on: int | str | Sequence[int | str]
     grace: Duration
+    lost_after: Duration
 
 
 class WorkflowOptions(TypedDict, total=False):
@@ -116,6 +117,7 @@ _DURATIONS = {
     "expire",
     "backoff",
     "grace",
+    "lost_after",
 }
 _DEPENDENCIES = {
     "after",

@@ -65,6 +65,7 @@ Examples:
 					&cli.StringFlag{Name: "default-timeout", Usage: "stop tasks without their own timeout after `D`; 0 means the maximum", DefaultText: "0"},
 					&cli.StringFlag{Name: "max-timeout", Usage: "do not start tasks with a timeout above `D`; 0 means no limit", DefaultText: "0"},
 					&cli.StringFlag{Name: "half-life", Usage: "halve the owners' past usage every `D`, such as 7d; 0 means about 3.5 minutes", DefaultText: "0"},
+					&cli.StringFlag{Name: "lost-after", Usage: "keep commands running for up to `D` while their worker is disconnected", DefaultText: "0, or 5m for Slurm jobs"},
 					&cli.BoolFlag{Name: "preemptible", Usage: "requeue running commands for the tasks of other queues; undo with --preemptible=false"},
 				}, cmdline.GlobalFlags()...),
 				Action: setQueue,
@@ -108,7 +109,7 @@ func setQueue(c *cli.Context) error {
 	for _, flag := range []struct {
 		name  string
 		value **task.Duration
-	}{{"default-timeout", &u.DefaultTimeout}, {"max-timeout", &u.MaxTimeout}, {"half-life", &u.HalfLife}} {
+	}{{"default-timeout", &u.DefaultTimeout}, {"max-timeout", &u.MaxTimeout}, {"half-life", &u.HalfLife}, {"lost-after", &u.LostAfter}} {
 		if c.IsSet(flag.name) {
 			d, err := cmdline.ParseDuration(c.String(flag.name))
 			if err != nil {
@@ -189,7 +190,7 @@ func printQueues(c *cli.Context, client ops.Queue) error {
 	rows := make([]queueJSON, len(queues))
 	for i, q := range queues {
 		rows[i] = queueJSON{Name: q.Name, state: q.State, Paused: q.Paused, Weight: q.EffectiveWeight, Limit: q.Most, MaxWaiting: q.MaxWaiting, MaxWaitingBytes: q.MaxWaitingBytes}
-		rows[i].queuePolicy = queuePolicy{q.DefaultTimeout, q.MaxTimeout, q.HalfLife, q.Preemptible}
+		rows[i].queuePolicy = queuePolicy{q.DefaultTimeout, q.MaxTimeout, q.HalfLife, q.LostAfter, q.Preemptible}
 		if counted {
 			rows[i].Assigned, rows[i].Waiting = &q.Assigned, &q.Waiting
 		}
@@ -242,6 +243,7 @@ type queuePolicy struct {
 	DefaultTimeout task.Duration `json:"default_timeout,omitzero"`
 	MaxTimeout     task.Duration `json:"max_timeout,omitzero"`
 	HalfLife       task.Duration `json:"half_life,omitzero"`
+	LostAfter      task.Duration `json:"lost_after,omitzero"`
 	Preemptible    bool          `json:"preemptible,omitempty"`
 }
 
@@ -256,6 +258,7 @@ func (p queuePolicy) flags() string {
 	add("default-timeout", p.DefaultTimeout)
 	add("max-timeout", p.MaxTimeout)
 	add("half-life", p.HalfLife)
+	add("lost-after", p.LostAfter)
 	if p.Preemptible {
 		parts = append(parts, "preemptible")
 	}

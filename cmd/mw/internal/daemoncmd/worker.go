@@ -10,6 +10,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -44,6 +45,9 @@ The first SIGTERM, SIGHUP or Ctrl-C starts a graceful shutdown: the worker
 finishes its running tasks, hands back the others and exits. A second signal, at
 least half a second later, stops the running tasks, which are then reassigned.
 
+SIGUSR2 reloads the worker: it executes the installed version of mw, which
+adopts the running commands.
+
 Examples:
    mw worker
    mw worker --name build1 --slots 8 --label disk=ssd
@@ -69,6 +73,7 @@ Examples:
 			&cli.DurationFlag{Name: "output-age", Value: 24 * time.Hour, Usage: "delete output `D` after its attempt finished"},
 			&cli.StringFlag{Name: "keep", Usage: "store output in the shared directory `DIR`, so that other workers can serve it if this machine is gone"},
 			&cli.DurationFlag{Name: "grace", Value: 10 * time.Second, Usage: "wait `D` between SIGTERM and SIGKILL when a command is stopped"},
+			&cli.DurationFlag{Name: "drain-timeout", DefaultText: "never", Usage: "stop the running tasks `D` after the start of a graceful shutdown"},
 			&cli.DurationFlag{Name: "idle-timeout", DefaultText: "never", Usage: "exit after `D` without a running task"},
 			&cli.DurationFlag{Name: "time-limit", DefaultText: "the limit of the Slurm or PBS job", Usage: "exit within `D`, and hand back running tasks before that"},
 			&cli.StringFlag{Name: "health-check", Usage: "run the shell command `CMD` periodically, and start no tasks while it fails"},
@@ -80,6 +85,12 @@ Examples:
 			daemon.InsecureFlag(),
 		}, cmdline.ServiceFlags()...),
 		Action: func(c *cli.Context) error {
+			if c.Args().First() == reloadCheck {
+				return answerReloadCheck(c)
+			}
+			isReloaded, reloads := worker.IsReloaded(), make(chan os.Signal, 1)
+			signal.Notify(reloads, syscall.SIGUSR2)
+			defer signal.Stop(reloads)
 			if err := cmdline.NoArguments(c); err != nil {
 				return err
 			}
@@ -102,10 +113,13 @@ Examples:
 				return err
 			}
 			defer stopMetrics()
-			if err := checkConnectivity(c, cfg.Coordinator); err != nil {
-				return interrupt.IgnoreCancellation(c.Context, err)
+			if !isReloaded { // Adopted commands must not depend on the servers.
+				if err := checkConnectivity(c, cfg.Coordinator); err != nil {
+					return interrupt.IgnoreCancellation(c.Context, err)
+				}
 			}
-			return runWorker(context.WithoutCancel(c.Context), signals, w, cmdline.Notifier(c, cfg.Log))
+			go serveReloads(c.Context, reloads, w, cfg)
+			return runWorker(context.WithoutCancel(c.Context), signals, w, c.Duration("drain-timeout"), cmdline.Notifier(c, cfg.Log))
 		},
 	}
 }
@@ -213,7 +227,7 @@ func checkWorkerFlags(c *cli.Context) error {
 			return cmdline.Usagef(c, "--%s is %s, must be more than 0", name, d)
 		}
 	}
-	for _, name := range []string{"idle-timeout", "time-limit"} {
+	for _, name := range []string{"drain-timeout", "idle-timeout", "time-limit"} {
 		if d := c.Duration(name); d < 0 {
 			return cmdline.Usagef(c, "--%s is %s, must not be negative", name, d)
 		}
@@ -235,7 +249,7 @@ func checkWorkerFlags(c *cli.Context) error {
 // runWorker runs w until it stops. The first signal drains the worker, the second stops its tasks,
 // and the third kills the process. Each step is reported through the notify function. ctx must not
 // be cancelled by signals.
-func runWorker(ctx context.Context, signals chan os.Signal, w *worker.Worker, notify func(string)) error {
+func runWorker(ctx context.Context, signals chan os.Signal, w *worker.Worker, drainTimeout time.Duration, notify func(string)) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	drain := make(chan struct{})
@@ -245,6 +259,12 @@ func runWorker(ctx context.Context, signals chan os.Signal, w *worker.Worker, no
 		}
 		notify("draining: waiting for running tasks; send the signal again to stop them")
 		close(drain)
+		if drainTimeout > 0 {
+			defer time.AfterFunc(drainTimeout, func() {
+				notify("stopping running tasks, because --drain-timeout has passed")
+				stop()
+			}).Stop()
+		}
 		if interrupt.WaitForNext(ctx, signals) == nil {
 			return
 		}

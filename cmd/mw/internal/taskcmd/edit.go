@@ -25,8 +25,10 @@ new values are in effect. The exit code is 1 if a task had already started or
 finished. It is an error if --name or --label matches no waiting or held task,
 or if no selected task has a name that --without gives.
 
-An array with running elements accepts only a new priority. For a workflow, a
-start time applies to the workflow, and other values apply to its waiting steps.
+With an ID and no other change, --timeout also extends the time limit of a
+running command or array, up to the queue's maximum. Otherwise an array with
+running elements accepts only a new priority. For a workflow, a start time
+applies to the workflow, and other values apply to its waiting steps.
 
 Examples:
    mw edit --priority 10 42

@@ -27,6 +27,7 @@ export const copiedOptions = {
   'fail-on': 'fail_on',
   'at-most-once': 'at_most_once',
   'grace': 'grace',
+  'lost-after': 'lost_after',
   'on-failure': 'on_failure',
   'on-success': 'on_success',
   'webhook': 'webhook',

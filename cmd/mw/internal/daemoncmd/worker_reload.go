@@ -1,0 +1,73 @@
+package daemoncmd
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/mwqueue/mw/worker"
+)
+
+const (
+	// reloadCheck is the argument with which a worker asks a new program whether it can take over. Versions that
+	// cannot adopt commands reject all arguments. The number changes if the saved state becomes incompatible.
+	reloadCheck  = "check-reload-1"
+	reloadAnswer = "ready to reload"
+
+	reloadCheckTimeout = time.Minute
+)
+
+// serveReloads reloads the worker at each signal, until ctx is done.
+func serveReloads(ctx context.Context, signals <-chan os.Signal, w *worker.Worker, cfg worker.Config) {
+	for {
+		select {
+		case <-signals:
+		case <-ctx.Done():
+			return
+		}
+		if err := checkProgram(ctx, cfg.Guard[0]); err != nil {
+			cfg.Log.Error().Err(err).Msg("cannot reload; the worker continues with its old program")
+		} else {
+			w.Reload()
+		}
+	}
+}
+
+// checkProgram verifies that the program starts with this worker's settings. A failure after the reload would
+// kill the running commands.
+func checkProgram(ctx context.Context, program string) error {
+	ctx, cancel := context.WithTimeout(ctx, reloadCheckTimeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, program, append(slices.Clone(os.Args[1:]), reloadCheck)...)
+	cmd.WaitDelay = time.Second
+	out, err := cmd.CombinedOutput()
+	switch out = bytes.TrimSpace(out); {
+	case bytes.Contains(out, []byte(reloadAnswer)):
+		return nil
+	case err == nil || bytes.Contains(out, []byte(reloadCheck)):
+		return fmt.Errorf("%s is a version that cannot adopt this worker's commands: restart the worker instead", program)
+	}
+	return fmt.Errorf("%s does not start: %w: %.500s", program, err, out)
+}
+
+// answerReloadCheck validates the settings, up to the lock that the running worker holds.
+func answerReloadCheck(c *cli.Context) error {
+	cfg, err := WorkerConfig(c)
+	if err != nil {
+		return err
+	}
+	if w, err := worker.New(cfg); err == nil { // The running worker has a numbered name.
+		_ = w.Close()
+	} else if !errors.Is(err, worker.ErrInUse) {
+		return err
+	}
+	_, err = fmt.Fprintln(c.App.Writer, reloadAnswer)
+	return err
+}

@@ -1,0 +1,52 @@
+package parent
+
+import (
+	"maps"
+	"net"
+
+	"github.com/google/uuid"
+
+	"github.com/mwqueue/mw/internal/sys/handover"
+)
+
+// State is the state of an [Attempt] that a worker passes to its next program. Fields may only be added.
+type State struct {
+	Counts map[uuid.UUID]int
+	Conns  []savedConn
+}
+
+type savedConn struct {
+	FD      handover.FD
+	Unread  []byte
+	Lending bool
+}
+
+// Save stops serving the attempt's connections and returns its state. It fails while a request is being served.
+func (a *Attempt) Save(h *handover.Handover) (state State, ok bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for s := range a.conns {
+		if !s.mu.TryLock() {
+			return state, false
+		}
+		h.OnAbort(s.mu.Unlock)
+		state.Conns = append(state.Conns, savedConn{h.Add(s.conn), s.unread, s.reclaim != nil})
+	}
+	state.Counts = maps.Clone(a.counts)
+	return state, true
+}
+
+// Restore continues a new attempt from the result of [Attempt.Save].
+func (a *Attempt) Restore(state State) error {
+	a.counts = state.Counts
+	for _, saved := range state.Conns {
+		conn, err := handover.Convert(saved.FD, net.FileConn)
+		if err != nil {
+			return err
+		}
+		s := &server{attempt: a, conn: conn, unread: saved.Unread}
+		s.setLending(saved.Lending)
+		s.start("")
+	}
+	return nil
+}

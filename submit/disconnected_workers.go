@@ -1,0 +1,59 @@
+package submit
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/task"
+)
+
+// readTolerance returns the longest disconnection tolerance among the named assignments of a worker.
+func readTolerance(ctx context.Context, s *coordinator.Session, instance string, names []string) (longest time.Duration) {
+	paths := make([]string, len(names))
+	for i, name := range names {
+		paths[i] = task.AssignmentPath(instance, task.ID(name))
+	}
+	for _, got := range s.GetEach(ctx, paths) { // An assignment that is gone has no tolerance.
+		longest = max(longest, time.Duration(task.ParseAssignment(got.Bytes).LostAfter))
+	}
+	return longest
+}
+
+// Disconnected returns the worker instances that hold a part of the task but have lost their sessions. It maps
+// each to the time for which the master waits for it.
+func (c *Client) Disconnected(ctx context.Context, id task.ID) (map[string]time.Duration, error) {
+	found := make(map[string]time.Duration)
+	err := c.withSession(ctx, func(s *coordinator.Session) error {
+		instances, err := children(ctx, s, task.AssignPath)
+		if err != nil {
+			return err
+		}
+		registered, err := children(ctx, s, task.WorkersPath)
+		if err != nil {
+			return err
+		}
+		slices.Sort(registered)
+		for _, instance := range instances {
+			if _, ok := slices.BinarySearch(registered, instance); ok {
+				continue
+			}
+			names, err := children(ctx, s, task.AssignmentsPath(instance))
+			if err != nil {
+				return err
+			}
+			names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, string(id)) })
+			if tolerance := readTolerance(ctx, s, instance, names); tolerance > 0 {
+				found[instance] = tolerance
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("submit: %s: %w", id, err)
+	}
+	return found, nil
+}
