@@ -68,7 +68,7 @@ type TaskRequest struct {
 	Timeout    Duration  `json:"timeout,omitempty" doc:"The time limit of each attempt."`
 	Expire     Duration  `json:"expire,omitempty" doc:"The time limit of the whole task, including waiting."`
 	Grace      Duration  `json:"grace,omitempty" doc:"The time between SIGTERM and SIGKILL."`
-	LostAfter  Duration  `json:"lost_after,omitempty" doc:"How long the command keeps running while its worker is disconnected."`
+	LostAfter  Duration  `json:"lost-after,omitempty" doc:"How long the command keeps running while its worker is disconnected."`
 	Retries    int       `json:"retries,omitempty" doc:"The number of retries after a failure or timeout."`
 	Backoff    Text      `json:"backoff,omitempty" doc:"The range of the exponential backoff, such as 1s..10m."`
 	RetryOn    List      `json:"retry-on,omitempty" doc:"Retry only on these exit codes or ranges."`

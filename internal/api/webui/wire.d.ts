@@ -489,7 +489,7 @@ export interface TaskRequest {
   "key"?: string;
   "key-for"?: string | number;
   "label"?: Record<string, string | number | boolean>;
-  "lost_after"?: string | number;
+  "lost-after"?: string | number;
   "max-delay"?: string | number;
   "max-fails"?: number;
   "max-mem"?: string | number | boolean;

@@ -492,7 +492,7 @@ TaskRequest = TypedDict("TaskRequest", {
     "key": NotRequired['str'],
     "key-for": NotRequired['str | float'],
     "label": NotRequired['dict[str, str | float | bool]'],
-    "lost_after": NotRequired['str | float'],
+    "lost-after": NotRequired['str | float'],
     "max-delay": NotRequired['str | float'],
     "max-fails": NotRequired['int'],
     "max-mem": NotRequired['str | float | bool'],
