@@ -127,7 +127,7 @@ func fromFile(t *testing.T, s settings) (parsedTask, error) {
 
 func fromJSON(_ *testing.T, s settings) (p parsedTask, err error) {
 	var batch api.TaskOrBatch
-	if err := json.Unmarshal([]byte(s.document()), &batch); err != nil {
+	if err := api.DecodeStrict([]byte(s.document()), &batch); err != nil {
 		return p, err
 	}
 	if p.After, _, err = batch[0].Dependencies(nil); err == nil {
