@@ -2,12 +2,14 @@ package server
 
 import (
 	"errors"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/store/receipts"
@@ -97,4 +99,27 @@ func TestRepeatedBatchAddsOnlyTheRest(t *testing.T) {
 	if ids := f.expect(201, "", "alice", "POST /v1/tasks", batch, api.KeyHeader, "k").taskIDs(); len(ids) != 101 || ids[0] != "task-0000000001" {
 		t.Errorf("the repeated request returned %v", ids)
 	}
+}
+
+func TestFullReceiptBucket(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	const unique = `{"handler":"echo","unique":"u"}`
+	f.expect(201, "", "alice", "POST /v1/tasks", `{"handler":"echo","unique":"v"}`, api.KeyHeader, "k")
+	must(0, f.server.receipts.Expire(t.Context(), 0)) // keeps the key's bucket
+	s := must(f.server.sessions.Session(t.Context()))
+	buckets, _, err := s.Children(t.Context(), receipts.Root)
+	var fill []coordinator.Op
+	for i := range 1000 {
+		fill = append(fill, coordinator.CreateOp(fmt.Sprintf("%s/%s/%032x", receipts.Root, must(buckets, err)[0], i), nil, coordinator.Persistent))
+	}
+	for batch := range slices.Chunk(fill, 250) {
+		must(s.Multi(t.Context(), batch...))
+	}
+	if r := f.send("alice", "POST /v1/tasks", unique, api.KeyHeader, "k"); !strings.Contains(r.text, receipts.ErrFull.Error()) {
+		t.Errorf("with a full bucket: %d %s", r.StatusCode, r.text)
+	}
+	f.expect(201, "", "bob", "POST /v1/tasks", unique, api.KeyHeader, "k")
+	must(0, f.server.receipts.Expire(t.Context(), 0))
+	f.expect(201, "", "alice", "POST /v1/tasks", unique, api.KeyHeader, "k")
 }

@@ -15,6 +15,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -31,6 +32,7 @@ const (
 	minLifetime = time.Hour
 
 	maxPerBucket = 1000
+	deleteBatch  = 250       // a full bucket does not fit into one transaction
 	maxOutcome   = 256 << 10 // after compression
 	pollInterval = 100 * time.Millisecond
 )
@@ -226,10 +228,12 @@ func expire(ctx context.Context, s *coordinator.Session, bucket string, age time
 			deletes = append(deletes, coordinator.DeleteOp(bucket+"/"+names[i], got.Stat.Version))
 		}
 	}
-	if len(deletes) > 0 {
-		if _, err = s.Commit(ctx, deletes...); errors.Is(err, coordinator.ErrNoNode) {
-			err = nil // Another master was faster.
+	for batch := range slices.Chunk(deletes, deleteBatch) {
+		// ErrNoNode means that another master was faster, and ErrBadVersion that a request has been resumed.
+		_, err := s.Commit(ctx, batch...)
+		if err != nil && !errors.Is(err, coordinator.ErrNoNode) && !errors.Is(err, coordinator.ErrBadVersion) {
+			return 0, err
 		}
 	}
-	return len(names) - len(deletes), err
+	return len(names) - len(deletes), nil
 }
