@@ -109,6 +109,8 @@ func TestLongLibraryWorksOverHTTP(t *testing.T) {
 			return "", mw.Snooze(0)
 		case what == "block" && first:
 			started <- mw.FromContext(ctx).Worker
+			fallthrough
+		case what == "hang": // It may time out before it starts.
 			<-ctx.Done()
 			return "", context.Cause(ctx)
 		}
@@ -137,8 +139,7 @@ func TestLongLibraryWorksOverHTTP(t *testing.T) {
 	c.expect("true 0")(listed[alice] > 0, listed[bob])
 	c.expect("100000")(len(orPanic(run("large").Wait(ctx))))
 	c.expect("failed: panic: boom")(run("panic").Wait(ctx))
-	c.expect("timed out")(run("block", mw.Timeout(10*time.Millisecond)).Wait(ctx))
-	<-started
+	c.expect("timed out")(run("hang", mw.Timeout(10*time.Millisecond)).Wait(ctx))
 	blocked := run("block")
 	<-started
 	c.expect("<nil> cancelled")(blocked.Cancel(ctx), orPanic(blocked.Status(ctx)).State)

@@ -93,7 +93,7 @@ func TestInteropClusterOutlivesItsFirstHost(t *testing.T) {
 	start(w2, "join --wait 1m --server h2 "+worker)
 	w1.Run("cp /etc/mw/access old")
 	w1.Await("! cmp old /etc/mw/access")
-	h2.Run("mw submit --on early=yes 'echo $MW_SERVERS' | grep " + h3.IP)
+	h2.Await("mw submit --on early=yes 'echo $MW_SERVERS' | grep " + h3.IP)
 	if strings.Contains(early.Output(), "restarting") {
 		t.Error("the worker was restarted")
 	}
