@@ -21,11 +21,13 @@ import (
 func (c ClientConfig) apiURL() (string, error) {
 	isDirect := c.Servers != "" || c.Access != "" && c.Access != access.None || c.Coordinator.Dial != nil || len(c.Coordinator.Servers) > 0
 	url := cmp.Or(c.URL, os.Getenv("MW_URL"))
-	switch {
+	switch attempt := c.attemptCredential(); {
 	case isDirect && c.URL+c.Token != "":
 		return "", errors.New("mw: set either URL and Token, or Servers and Access")
 	case isDirect:
 		return "", nil
+	case attempt.Token != "":
+		return attempt.URL, nil
 	case url == "" && c.Token == "" && (os.Getenv("MW_TOKEN") == "" || hasDirectVariables()):
 		return "", nil
 	case url == "":
@@ -35,6 +37,14 @@ func (c ClientConfig) apiURL() (string, error) {
 		return "", errors.New("mw: Token requires URL or the environment variable MW_URL")
 	}
 	return url, nil
+}
+
+// attemptCredential returns the credential of the enclosing command, unless c has credentials of its own.
+func (c ClientConfig) attemptCredential() parent.Credential {
+	if c.URL+c.Token != "" || c.TLS != nil {
+		return parent.Credential{}
+	}
+	return apiclient.AttemptCredential()
 }
 
 func hasDirectVariables() bool {
@@ -56,12 +66,12 @@ func readLogin() (l login) {
 
 // openAPI returns a client of the HTTP API.
 func openAPI(cfg ClientConfig, url string) (_ *Client, err error) {
-	stored := readLogin()
+	stored, attempt := readLogin(), cfg.attemptCredential()
 	if strings.TrimRight(stored.URL, "/") != strings.TrimRight(url, "/") { // A stored token goes only to its own URL.
 		stored = login{}
 	}
 	api := apiclient.Config{URL: url, TLS: cfg.TLS, WaitIfFull: cfg.WaitIfFull, Log: cfg.logger()}
-	if api.Token = strings.TrimSpace(cmp.Or(cfg.Token, os.Getenv("MW_TOKEN"), stored.Token)); api.Token == "" {
+	if api.Token = strings.TrimSpace(cmp.Or(cfg.Token, attempt.Token, os.Getenv("MW_TOKEN"), stored.Token)); api.Token == "" {
 		return nil, fmt.Errorf(`mw: there is no token for %s: set Token or MW_TOKEN, or run "mw login"`, url)
 	}
 	if api.TLS == nil {
@@ -70,7 +80,7 @@ func openAPI(cfg ClientConfig, url string) (_ *Client, err error) {
 			ca, err = os.ReadFile(path)
 		}
 		if err == nil {
-			api.TLS, err = apiclient.TrustConfig(string(ca), os.Getenv(parent.CAVariable))
+			api.TLS, err = apiclient.TrustConfig(string(ca), attempt.CA)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("mw: MW_TLS_CA: %w", err)

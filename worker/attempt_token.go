@@ -44,17 +44,16 @@ func (a *attempt) credential() parent.Credential {
 	return parent.Credential{Token: token, URL: a.api.masters.URL, CA: a.api.masters.CA}
 }
 
-// credentialEnv returns the variables that hold the attempt's credential. It returns nil if the task has no
-// credential, or has connection settings of its own.
-func (a *attempt) credentialEnv() []string {
+// withCredential adds the attempt's credential to a command's sorted environment, unless the task has connection
+// settings of its own.
+func (a *attempt) withCredential(env []string) []string {
 	isSet := func(name string) bool {
 		_, plain := a.spec.Env[name]
 		_, secret := a.secrets[name]
 		return plain || secret
 	}
-	if a.api == nil || slices.ContainsFunc([]string{"MW_URL", "MW_TOKEN", "MW_SERVERS", "MW_ACCESS"}, isSet) {
-		return nil
+	if a.api == nil || slices.ContainsFunc(parent.ConnectionVariables, isSet) {
+		return env
 	}
-	c := a.credential()
-	return []string{"MW_URL=" + c.URL, "MW_TOKEN=" + c.Token, parent.CAVariable + "=" + c.CA}
+	return dedupEnv(append(env, a.credential().Environ(func(name string) string { return lookupEnv(env, name) })...))
 }

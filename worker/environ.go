@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/launch/step"
+	"github.com/mwqueue/mw/internal/policy/parent"
 	"github.com/mwqueue/mw/worker/account"
 	"golang.org/x/sys/unix"
 )
@@ -40,13 +41,14 @@ const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bi
 //
 // A step also gets MW_WORKFLOW_ID and MW_STEPS, and a scheduled task gets MW_SCHEDULED_TIME.
 // A hook also gets MW_ENDED_OUTPUT; see writeEndedOutput. A token user's task also gets a credential; see
-// credentialEnv.
+// withCredential.
 //
 // Package gpu adds the variables that list a task's GPUs.
 func environ(base []string, a *attempt, dir string, deadline time.Time) []string {
 	env := append(make([]string, 0, len(base)+len(a.spec.Env)+20), "PATH="+defaultPath)
 	for _, entry := range base {
-		if name, value, ok := strings.Cut(entry, "="); ok && (!slices.Contains(secretVariables, name) || value == "none") {
+		name, value, ok := strings.Cut(entry, "=")
+		if ok && !parent.IsCredentialVariable(name) && (!slices.Contains(secretVariables, name) || value == "none") {
 			env = append(env, entry)
 		}
 	}
@@ -55,7 +57,6 @@ func environ(base []string, a *attempt, dir string, deadline time.Time) []string
 	}
 	env = append(env, a.exported...)
 	env = appendVariables(appendVariables(env, a.spec.Env), a.secrets)
-	env = append(env, a.credentialEnv()...)
 	if a.trace != nil {
 		env = append(env, "TRACEPARENT="+a.trace.Traceparent())
 	}
@@ -89,10 +90,10 @@ func environ(base []string, a *attempt, dir string, deadline time.Time) []string
 	if a.unit != nil {
 		env = append(env, "MW_INDEX="+strconv.Itoa(a.index()), "MW_SLOT="+strconv.Itoa(a.unit.slot))
 	}
-	return dedupEnv(append(env,
+	return a.withCredential(dedupEnv(append(env,
 		"MW_ATTEMPT="+strconv.Itoa(a.ordinal()), "MW_FENCE="+strconv.FormatInt(a.fence, 10), "MW_QUEUE="+a.spec.QueueName(),
 		"MW_RESULT="+a.result, "MW_TASK_ID="+string(a.task), "MW_WORKER="+a.instance, "PWD="+dir,
-	))
+	)))
 }
 
 func appendVariables(env []string, more map[string]string) []string {

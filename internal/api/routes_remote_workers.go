@@ -142,7 +142,9 @@ type Job struct {
 	ExpiresIn      float64           `json:"expires_in,omitempty" doc:"The seconds until the task expires, from this response."`
 
 	Token string `json:"token,omitempty" doc:"The attempt token, with which the job calls the API as its owner. Absent unless a token submitted the task."`
-	Key   string `json:"key,omitempty" doc:"The idempotency key with which the task was submitted."`
+
+	TokenConfined bool   `json:"token_confined,omitempty" doc:"Whether the scope of the worker's token restricts the attempt token."`
+	Key           string `json:"key,omitempty" doc:"The idempotency key with which the task was submitted."`
 
 	Depth   int        `json:"depth" doc:"The number of the task's ancestors."`
 	Retries int        `json:"retries,omitempty" doc:"The task's total number of retries."`

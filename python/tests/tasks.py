@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import date
 from pathlib import Path
@@ -177,6 +178,15 @@ def slow_square(n: int) -> int:
 @mw.task
 def delegate(queue: str) -> int:
     return add.options(queue=queue).submit(1).result()
+
+
+@mw.task
+def acting_owners() -> list[str]:
+    def owner() -> str:
+        return str(mw.Client().request("GET", "/v1/whoami")["owner"])
+
+    with ThreadPoolExecutor() as pool:
+        return [owner(), pool.submit(owner).result()]
 
 
 @mw.task

@@ -139,3 +139,23 @@ def test_tasks_submit_with_their_attempt_tokens(mw_dev, mw_client, queue, task_t
     )
     with Worker(["tasks", "-q", queue], {**mw_dev.env, "MW_TOKEN": task_token, "MW_WORKER_TOKEN": worker}):
         assert tasks.delegate.using(mw.Client(mw_dev.url, user)).options(queue=queue).submit(queue).result() == 2
+
+
+@pytest.mark.parametrize("has_task_token", [False, True])
+def test_identity_of_tasks_and_their_threads_on_a_scoped_worker(mw_dev, mw_client, queue, has_task_token):
+    def token(name, role="user", **fields):
+        return mw_client.request("POST", "/v1/tokens", {"name": queue + name, "role": role, **fields})["token"]
+
+    worker = token("w", "worker", scope={"queues": [queue]})
+    env = {"MW_WORKER_TOKEN": worker, "MW_TOKEN": token("tasks")} if has_task_token else {"MW_TOKEN": worker}
+    with Worker(["tasks", "-q", queue], {**mw_dev.env, **env}):
+        owners = tasks.acting_owners.using(mw.Client(mw_dev.url, token("ann"))).options(queue=queue).submit().result()
+    assert owners == [queue + ("tasks" if has_task_token else "ann")] * 2
+
+
+def test_command_uses_its_attempt_token_unless_it_sets_another(mw_dev, mw_client, queue, tmp_path):
+    user = mw_client.request("POST", "/v1/tokens", {"name": queue, "role": "user"})["token"]
+    show = f"""{sys.executable} -c 'import mwqueue; print(mwqueue.Client().request("GET", "/v1/whoami")["name"])'"""
+    script = f"({show}; MW_URL={mw_dev.url} MW_TOKEN={mw_dev.token} {show}) > $MW_RESULT"
+    env = {"PYTHONPATH": os.pathsep.join(sys.path), "XDG_CONFIG_HOME": str(tmp_path), "XDG_STATE_HOME": str(tmp_path)}
+    assert mw.Client(mw_dev.url, user).command(script, env=env).result().split() == [queue, "dev"]

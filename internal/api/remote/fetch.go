@@ -3,6 +3,7 @@ package remote
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -384,10 +385,14 @@ func (w *Worker) describe(j *job, now time.Time) api.Job {
 		Depth: max(0, s.Depth), Retries: s.Retries, Ended: j.ended, Key: caller.UnscopedKey(s.Key),
 	}
 	if j.tokenKey != nil {
-		out.Token = j.tokenKey.AttemptToken(seal.Attempt{
+		a := seal.Attempt{
 			Owner: j.owner, Submitter: seal.TokenOf(s.Seal),
 			Instance: w.instance, Assignment: j.task, Fence: j.fence, Number: j.attempt, Position: j.position,
-		})
+		}
+		if scope := w.caller.Scope; !scope.IsZero() {
+			a.Confinement = &seal.Confinement{Queues: scope.Queues, Handlers: scope.Handlers, Secrets: slices.Sorted(maps.Values(s.Secrets))}
+		}
+		out.Token, out.TokenConfined = j.tokenKey.AttemptToken(a), a.Confinement != nil
 	}
 	if j.elements != nil {
 		out.Index = new(s.Array.Number(j.position))

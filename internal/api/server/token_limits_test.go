@@ -166,3 +166,29 @@ func TestPublishedHostIsInTheCertificate(t *testing.T) {
 		}
 	}
 }
+
+func TestAttemptTokenStaysInTheWorkersScope(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	scope := auth.Scope{Handlers: []string{"remote"}, Queues: []string{"default"}}
+	f.tokens["worker"] = must(f.server.tokens.CreateToken(t.Context(), auth.Token{Name: "scoped", Role: auth.Worker, Scope: scope}))
+	w := f.register(`{"name":"w","slots":1,"handlers":["remote"],"queues":["default"]}`)
+	for _, name := range []string{"OWN", "OTHER"} {
+		f.expect(204, "", "admin", "PUT /v1/secrets/"+name, `{"value":"12345678"}`)
+	}
+	const permitted = `{"handler":"remote","secret":{"OWN":"OWN"}}`
+	f.submit("admin", permitted)
+	f.tokens["job"] = w.next().Token
+	f.submit("job", permitted)
+	for body, want := range map[string]string{
+		`{"run":"true"}`: "run commands",
+		`{"handler":"remote","on-failure":"true"}`:        "run commands",
+		`{"handler":"echo"}`:                              "handler echo",
+		`{"handler":"remote","queue":"other"}`:            "queue other",
+		`{"handler":"remote","secret":{"OTHER":"OTHER"}}`: "secret OTHER",
+	} {
+		f.expect(403, want, "job", "POST /v1/tasks", body)
+	}
+	f.expect(403, "role user", "job", "GET /v1/tokens", "")
+	f.expect(403, "secrets", "job", "PUT /v1/secrets/OWN", `{"value":"87654321"}`)
+}

@@ -207,6 +207,7 @@ export interface Job {
   "task": string;
   "timeout"?: number;
   "token"?: string;
+  "token_confined"?: boolean;
   "workflow"?: string;
 }
 

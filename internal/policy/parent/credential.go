@@ -2,9 +2,6 @@ package parent
 
 import "context"
 
-// CAVariable is the environment variable that holds a command's [Credential].CA.
-const CAVariable = "MW_API_CA"
-
 // A Credential lets a running attempt use the HTTP API as its task's owner.
 type Credential struct {
 	Token string

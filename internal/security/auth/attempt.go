@@ -49,7 +49,11 @@ func (v *Verifier) verifyAttempt(ctx context.Context, secret string) (*Grant, er
 		return nil, err
 	}
 	// The grant has no hash, so it cannot sign tickets, which would outlive the attempt.
-	return &Grant{Token: submitter.Token, ID: submitter.ID, revoked: submitter.revoked, Attempt: &a, verifier: v}, nil
+	g := &Grant{Token: submitter.Token, ID: submitter.ID, revoked: submitter.revoked, Attempt: &a, verifier: v}
+	if a.Confinement != nil {
+		g.Role, g.Scope.confinement = User, a.Confinement
+	}
+	return g, nil
 }
 
 func (v *Verifier) parseAttempt(ctx context.Context, s *coordinator.Session, secret string) (seal.Attempt, error) {

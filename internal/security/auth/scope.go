@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -15,13 +16,17 @@ type Scope struct {
 	Queues   []string `json:"queues,omitempty"`   // The permitted queues. Default: all.
 	Handlers []string `json:"handlers,omitempty"` // The permitted handlers. Default: all.
 	Owners   []string `json:"owners,omitempty"`   // The permitted task owners of a worker token. Default: all.
+
+	confinement *seal.Confinement // of an attempt token; applies in addition
 }
 
 // These limits keep a scope small enough for a worker's registration.
 const maxScopeNames, maxHandlerName = 100, 256
 
 // IsZero reports whether the scope permits every task.
-func (s Scope) IsZero() bool { return len(s.Queues)+len(s.Handlers)+len(s.Owners) == 0 }
+func (s Scope) IsZero() bool {
+	return len(s.Queues)+len(s.Handlers)+len(s.Owners) == 0 && s.confinement == nil
+}
 
 type scopeList struct {
 	kind  string

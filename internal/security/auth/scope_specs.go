@@ -22,7 +22,7 @@ func (s Scope) Permits(spec task.Spec) error {
 				return fmt.Errorf("step %.80s: %w", step.Name, err)
 			}
 		}
-	} else if err := cmp.Or(s.permitsProgram(spec), s.PermitsQueue(spec.QueueName())); err != nil {
+	} else if err := cmp.Or(s.permitsProgram(spec), s.checkConfinement(spec), s.PermitsQueue(spec.QueueName())); err != nil {
 		return err
 	}
 	for _, given := range []*task.Spec{spec.OnSuccess, spec.OnFailure} {
@@ -40,29 +40,55 @@ func (s Scope) Permits(spec task.Spec) error {
 
 // PermitsQueue returns an error unless the scope includes the queue.
 func (s Scope) PermitsQueue(name string) error {
+	if c := s.confinement; c != nil && len(c.Queues) > 0 && !slices.Contains(c.Queues, name) {
+		return confined(fmt.Sprintf("use the queue %.80s", name))
+	}
 	if len(s.Queues) == 0 || slices.Contains(s.Queues, name) {
 		return nil
 	}
 	return fmt.Errorf("the token is restricted to the queues %s, so it cannot use the queue %.80s", strings.Join(s.Queues, ", "), name)
 }
 
-// permitsProgram checks what a task runs. A handler can be a program, so a token that is restricted to handlers
-// must not control that program's surroundings either: BASH_ENV or an image would run any code.
 func (s Scope) permitsProgram(spec task.Spec) error {
-	if len(s.Handlers) == 0 {
+	if action := beyondHandlers(spec, s.Handlers); action != "" && len(s.Handlers) > 0 {
+		return fmt.Errorf("the token is restricted to the handlers %s, so it cannot %s", strings.Join(s.Handlers, ", "), action)
+	}
+	return nil
+}
+
+func (s Scope) checkConfinement(spec task.Spec) error {
+	if s.confinement == nil {
 		return nil
 	}
+	if action := beyondHandlers(spec, s.confinement.Handlers); action != "" {
+		return confined(action)
+	}
+	for _, name := range spec.Secrets {
+		if !slices.Contains(s.confinement.Secrets, name) {
+			return confined(fmt.Sprintf("pass on the secret %.80s, which it does not have", name))
+		}
+	}
+	return nil
+}
+
+func confined(action string) error {
+	return fmt.Errorf("the token of this task's worker has a scope, so the task cannot %s; submit with a user token", action)
+}
+
+// beyondHandlers describes what a task does besides calling one of the handlers, or returns "". An empty list
+// stands for all handlers. A handler can be a program, so its surroundings count too: BASH_ENV or an image would
+// run any code.
+func beyondHandlers(spec task.Spec, handlers []string) (action string) {
 	variables := slices.DeleteFunc(slices.Sorted(maps.Keys(spec.Env)), isLibraryVariable)
 	for variable, name := range spec.Secrets {
 		if variable != name {
 			variables = append(variables, variable)
 		}
 	}
-	var action string
 	switch in := cmp.Or(spec.Inputs, &task.Inputs{}); {
 	case spec.Handler == "" || spec.Shell != "" || len(spec.Argv) > 0:
 		action = "run commands"
-	case !slices.Contains(s.Handlers, spec.Handler):
+	case len(handlers) > 0 && !slices.Contains(handlers, spec.Handler):
 		action = fmt.Sprintf("use the handler %.80s", spec.Handler)
 	case len(variables) > 0:
 		action = fmt.Sprintf("set the environment variable %.80s; pass the value as an argument", variables[0])
@@ -70,10 +96,8 @@ func (s Scope) permitsProgram(spec task.Spec) error {
 		action = "choose a directory, an image, a shell, a PATH or nodes"
 	case in.Files+in.ElementFiles != "" || in.Inherit:
 		action = "send input files"
-	default:
-		return nil
 	}
-	return fmt.Errorf("the token is restricted to the handlers %s, so it cannot %s", strings.Join(s.Handlers, ", "), action)
+	return action
 }
 
 // isLibraryVariable reports whether mw or its client libraries add a variable to the specs of handlers.

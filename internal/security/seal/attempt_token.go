@@ -21,6 +21,16 @@ type Attempt struct {
 	Fence      int64   `json:"f"` // the zxid that created the assignment
 	Number     int     `json:"n"`
 	Position   int     `json:"p,omitempty"` // of an array element
+
+	Confinement *Confinement `json:"c,omitempty"`
+}
+
+// A Confinement restricts the attempt token of a remote worker that has a scope, so that the worker cannot leave
+// its scope by submitting tasks. Such a token never permits commands.
+type Confinement struct {
+	Queues   []string `json:"q,omitempty"` // empty permits all
+	Handlers []string `json:"h,omitempty"` // empty permits all
+	Secrets  []string `json:"s,omitempty"` // the secrets that the worker has received with the task
 }
 
 // AttemptToken signs an attempt.

@@ -104,6 +104,8 @@ def main() -> None:
     flags["concurrency"] = flags["concurrency"] or os.cpu_count() or 1
     queues = [name for names in flags.pop("queue") for name in names.split(",")]
     labels, offers = dict(flags.pop("label")), dict(flags.pop("offer"))
+    flags["has_task_token"] = bool(os.environ.get("MW_WORKER_TOKEN") and os.environ.get("MW_TOKEN"))
+    os.environ.pop("MW_ATTEMPT_TOKEN", None)  # If this worker is itself a task, its jobs must not act as that task.
     settings = Settings(**flags, queues=queues, labels=labels, offers=offers)
     logging.basicConfig(level=settings.log_level, format=LOG_FORMAT)
 

@@ -14,12 +14,12 @@ from ._aio import in_thread
 from ._array import ArrayHandle
 from ._backend import Backend, HTTPBackend
 from ._classes import Classes
-from ._config import find_login
+from ._config import attempt_login, find_login
 from ._handle import Decoder, Handle
 from ._http import Document
 from ._options import CommandOptions, Options, to_fields
 from ._outcome import decode_result
-from ._parent import current_parent, running_parent
+from ._parent import acting_parent, current_parent
 from ._schedules import Schedules
 
 T = TypeVar("T")
@@ -65,13 +65,14 @@ class Client:
         self, url: str | None = None, token: str | None = None, *, ca_file: str | None = None, retry_for: float = 60
     ) -> None:
         self._follows_attempt = not (url or token)
-        parent = running_parent.get() if self._follows_attempt else None
-        login = find_login(url, token, ca_file, fallback_token=parent.token if parent else "")
+        parent = acting_parent() if self._follows_attempt else None
+        login = attempt_login() if self._follows_attempt else None
+        login = login or find_login(url, token, ca_file, fallback_token=parent.token if parent else "")
         self._own_backend: Backend = HTTPBackend(login, retry_for)
 
     @property
     def _backend(self) -> Backend:
-        parent = running_parent.get()
+        parent = acting_parent()
         if not (self._follows_attempt and parent and parent.token):
             return self._own_backend
         if self._own_backend not in parent.backends:

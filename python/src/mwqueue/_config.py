@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import os
 from dataclasses import dataclass, field, replace
@@ -17,6 +18,22 @@ class Login:
     url: str
     token: str = field(repr=False)
     ca: str = field(default="", repr=False)
+    attempt_ca: str = field(default="", repr=False)  # trusted in addition
+
+
+def attempt_login() -> Login | None:
+    """Return the credential of the enclosing command, unless the command or its account selects another address."""
+    env = os.environ
+    if not (token := env.get("MW_ATTEMPT_TOKEN")):
+        return None
+    settings = "".join(env.get(name, "") + "\n" for name in ("MW_URL", "MW_TOKEN", "MW_SERVERS", "MW_ACCESS"))
+    if env.get("MW_ATTEMPT_SETTINGS") != hashlib.sha256(os.fsencode(settings)).hexdigest()[:16]:
+        return None
+    url = env.get("MW_ATTEMPT_URL", "")
+    stored = None if env.get("MW_URL") else _stored_login("")
+    if stored and {master.strip(" /") for master in stored.url.split(",")}.isdisjoint(url.split(",")):
+        return None
+    return Login(url, token, attempt_ca=env.get("MW_ATTEMPT_CA", ""))
 
 
 def find_login(

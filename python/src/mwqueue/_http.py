@@ -6,7 +6,6 @@ import contextlib
 import functools
 import http.client
 import json
-import os
 import random
 import socket
 import ssl
@@ -195,14 +194,14 @@ def _close_all(pools: list[deque[http.client.HTTPConnection]]) -> None:
 class _Pool:
     """One process's idle connections, by master."""
 
-    def __init__(self, masters: list[SplitResult], ca: str) -> None:
+    def __init__(self, masters: list[SplitResult], ca: str, attempt_ca: str) -> None:
         self._masters = masters
         self.idle: list[deque[http.client.HTTPConnection]] = [deque() for _ in masters]
         self._tls = None
         if any(master.scheme == "https" for master in masters):
             try:
                 self._tls = ssl.create_default_context(cadata=ca or None)
-                if attempt_ca := os.environ.get("MW_API_CA"):  # It can be the master's own certificate.
+                if attempt_ca:  # It can be the master's own certificate.
                     self._tls.load_verify_locations(cadata=attempt_ca)
                     self._tls.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
             except (ssl.SSLError, TypeError) as error:
@@ -236,7 +235,7 @@ class Transport:
         self.has_responded = False
         self._current = 0
         self._headers = {"Authorization": f"Bearer {login.token}", "Content-Type": "application/json"}
-        self.pool = PerProcess(functools.partial(_Pool, self.masters, login.ca))
+        self.pool = PerProcess(functools.partial(_Pool, self.masters, login.ca, login.attempt_ca))
         self.pool.get()  # validates the CA certificate
 
     def close(self) -> None:

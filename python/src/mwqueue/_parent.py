@@ -68,6 +68,18 @@ def with_child_priority(request: Document) -> Document:
 
 
 running_parent: ContextVar[Parent | None] = ContextVar("mwqueue.parent", default=None)
+_process_parent: Parent | None = None
+
+
+def set_process_parent(parent: Parent | None) -> None:
+    """Name the only attempt that this process is running, for threads that have not inherited its context."""
+    global _process_parent
+    _process_parent = parent
+
+
+def acting_parent() -> Parent | None:
+    """Return the attempt whose token the caller uses."""
+    return running_parent.get() or _process_parent
 
 
 def current_parent() -> Parent | None:

@@ -210,6 +210,7 @@ Job = TypedDict("Job", {
     "task": 'str',
     "timeout": NotRequired['float'],
     "token": NotRequired['str'],
+    "token_confined": NotRequired['bool'],
     "workflow": NotRequired['str'],
 })
 

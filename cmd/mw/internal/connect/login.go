@@ -17,7 +17,6 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api/client"
-	"github.com/mwqueue/mw/internal/policy/parent"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/urfave/cli/v2"
@@ -29,6 +28,9 @@ type Login struct {
 	URL   string `json:"url"`
 	Token string `json:"token"`
 	CA    string `json:"ca,omitempty"` // PEM certificates that replace the system's CAs
+
+	attemptCA string // trusted in addition
+	isAttempt bool
 }
 
 // LoginPath returns the file that "mw login" writes, or "" if there is no home directory.
@@ -83,17 +85,21 @@ func (l Login) Save(path string) error {
 
 // SelectedLogin returns the API settings of a client command. The URL is empty if the command must
 // connect directly to the servers. The first of these decides: --url, --servers or --access,
-// MW_URL, MW_SERVERS or MW_ACCESS, and the file of "mw login".
+// the attempt token, MW_URL, MW_SERVERS or MW_ACCESS, and the file of "mw login".
 func SelectedLogin(c *cli.Context) (Login, error) {
 	isFlag := func(name string) bool { return cmdline.GlobalContext(c, name) != nil }
 	url := cmdline.Global(c, "url")
-	switch {
+	switch attempt := client.AttemptCredential(); {
 	case isFlag("url") && isFlag("servers"):
 		return Login{}, cmdline.Usagef(c, "give --url or --servers, not both")
 	case isFlag("url") && url == "":
 		return Login{}, cmdline.Usagef(c, "--url is empty")
 	case isFlag("url"):
-	case isFlag("servers") || isFlag("access") || url == "" && os.Getenv("MW_SERVERS")+os.Getenv("MW_ACCESS") != "":
+	case isFlag("servers") || isFlag("access"):
+		return Login{}, nil
+	case attempt.Token != "":
+		return Login{URL: attempt.URL, Token: attempt.Token, attemptCA: attempt.CA, isAttempt: true}, nil
+	case url == "" && os.Getenv("MW_SERVERS")+os.Getenv("MW_ACCESS") != "":
 		return Login{}, nil
 	}
 	token := strings.TrimSpace(os.Getenv("MW_TOKEN"))
@@ -147,7 +153,7 @@ func OpenAPI(c *cli.Context, l Login) (*client.Client, auth.Token, error) {
 		return nil, auth.Token{}, err
 	}
 	cfg := client.Config{URL: l.URL, Token: l.Token, WaitIfFull: c.Bool(cmdline.WaitIfFull), Log: log}
-	if cfg.TLS, err = client.TrustConfig(l.CA, os.Getenv(parent.CAVariable)); err != nil {
+	if cfg.TLS, err = client.TrustConfig(l.CA, l.attemptCA); err != nil {
 		return nil, auth.Token{}, cmdline.Usagef(c, "--tls-ca: %v", err)
 	}
 	var rotation rotationWatch
@@ -158,7 +164,7 @@ func OpenAPI(c *cli.Context, l Login) (*client.Client, auth.Token, error) {
 	if err != nil {
 		return nil, auth.Token{}, cmdline.Usagef(c, "%v", err)
 	}
-	token, err := whoAmI(c, api, l.URL)
+	token, err := whoAmI(c, api, l)
 	if err != nil {
 		api.Close()
 		return nil, token, err
@@ -183,8 +189,8 @@ func Token(ctx context.Context) auth.Token {
 const failoverTimeout = 20 * time.Second
 
 // whoAmI makes the first request, with the deadline of --connect-timeout.
-func whoAmI(c *cli.Context, api *client.Client, url string) (auth.Token, error) {
-	timeout := DefaultConnectTimeout(c)
+func whoAmI(c *cli.Context, api *client.Client, l Login) (auth.Token, error) {
+	url, timeout := l.URL, DefaultConnectTimeout(c)
 	if strings.Contains(url, ",") {
 		timeout = failoverTimeout
 	}
@@ -207,6 +213,8 @@ func whoAmI(c *cli.Context, api *client.Client, url string) (auth.Token, error) 
 		return token, err
 	case errors.Is(err, coordinator.ErrNoServer):
 		return token, &cmdline.Failure{Err: err, Code: cmdline.ExitNoServer, Hint: "the master is running, but cannot reach its servers"}
+	case l.isAttempt:
+		return token, &cmdline.Failure{Err: err, Code: cmdline.ExitNoServer, Hint: "let workers reach this port, or unset MW_ATTEMPT_TOKEN to connect directly"}
 	case cmdline.Global(c, "url") == "" && c.Command.Name != "login":
 		return token, &cmdline.Failure{Err: err, Code: cmdline.ExitNoServer, Hint: `this address comes from "mw login"; use --servers or "mw logout" for a local queue`}
 	}

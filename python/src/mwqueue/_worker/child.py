@@ -29,7 +29,7 @@ from .._errors import Stopped
 from .._http import Document
 from .._job import Job, handlers
 from .._output import Tee, captured
-from .._parent import Parent
+from .._parent import Parent, set_process_parent
 from .failure_log import log_exception, log_failure
 from .settings import LOG_FORMAT, Settings
 from .sigterm import SigtermMonitor
@@ -40,12 +40,13 @@ _OUTPUT_INTERVAL = 1.0
 
 
 class _Channel:
-    def __init__(self, descriptor: int, max_memory: int) -> None:
+    def __init__(self, descriptor: int, settings: Settings) -> None:
         self._socket = socket.socket(fileno=descriptor)
         self._socket.set_inheritable(False)
         self._lock = threading.Lock()
         self._pid = os.getpid()
-        self._max_memory = max_memory
+        self._settings = settings
+        self._max_memory = settings.max_memory_per_child
         self._running: dict[str, tuple[Document, Attempt]] = {}
         self.sigterm = SigtermMonitor(lambda is_harmful: self.send(sigterm=is_harmful))
 
@@ -67,7 +68,13 @@ class _Channel:
         def set_waiting(waiting: bool) -> None:
             self.send(wait={"id": job["id"], "waiting": waiting})
 
-        attempt = Attempt(Job(job, report_progress, Parent(job, set_waiting)))
+        parent = Parent(job, set_waiting)
+        if self._settings.has_task_token:
+            if job.get("token_confined"):
+                parent.token = ""
+        elif self._settings.pool == "process":
+            set_process_parent(parent)
+        attempt = Attempt(Job(job, report_progress, parent))
         self._running[job["id"]] = job, attempt
         return attempt
 
@@ -75,6 +82,7 @@ class _Channel:
         if os.getpid() != self._pid:
             os._exit(0)
         job, attempt = self._running.pop(job_id)
+        set_process_parent(None)
         self.sigterm.check()
         if attempt.error:
             log_exception(job, attempt, report["error"])
@@ -208,7 +216,7 @@ def _load(settings: Settings) -> None:
 def main() -> None:
     """Serve the supervisor until it closes the channel."""
     settings = Settings(**json.loads(sys.argv[3]))
-    channel, lifeline = _Channel(int(sys.argv[1]), settings.max_memory_per_child), int(sys.argv[2])
+    channel, lifeline = _Channel(int(sys.argv[1]), settings), int(sys.argv[2])
     del sys.argv[1:]
     os.set_inheritable(lifeline, False)
     threading.Thread(target=_exit_with_supervisor, args=(lifeline,), daemon=True).start()

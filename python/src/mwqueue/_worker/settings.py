@@ -24,6 +24,7 @@ class Settings:
     drain_timeout: float | None = None
     lease: float = 40
     log_level: str = "INFO"
+    has_task_token: bool = False  # MW_TOKEN is for the tasks, because the worker has MW_WORKER_TOKEN
 
 
 LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
