@@ -151,7 +151,7 @@ func (t *commandTable) apply(instance string, r signals.Request) (answer signals
 	for c := range t.running {
 		switch {
 		case c.instance != instance || string(c.task) != r.Task || !r.Covers(c.element):
-		case r.Timeout != nil && c.launch == nil: // The deadline of a handler's context is fixed.
+		case c.launch == nil && (r.Timeout != nil || !r.IsPreemption()): // A Go handler has no process, and a fixed deadline.
 		case r.Timeout != nil:
 			if err := c.extendLocked(*r.Timeout, t.workerDeadline); err != nil {
 				answer.Error = err.Error()
