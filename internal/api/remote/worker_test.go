@@ -231,6 +231,20 @@ func TestHeartbeatEnforcesTimeoutAfterGrace(t *testing.T) {
 	})
 }
 
+func TestQueueTimeLimitIsEnforced(t *testing.T) {
+	withWorker(t, func(f fixture) {
+		id := f.submit(task.Spec{Handler: "h"})
+		f.create(task.AssignmentPath(f.instance, id), task.Assignment{Attempt: 1, Timeout: task.Duration(time.Second)}.Encode())
+		f.fetch(1)
+		for range 2 {
+			time.Sleep(defaultGrace)
+			_, err := f.worker().Heartbeat(f.Context(), api.Heartbeat{})
+			f.check(err)
+		}
+		f.expect(id, "attempt-1 "+string(task.StatusTimedOut))
+	})
+}
+
 func TestElementsAreReportedOnceInAnyOrder(t *testing.T) {
 	withWorker(t, func(f fixture) {
 		id := f.submit(task.Spec{Handler: "h", Array: &task.Array{Count: 3}})
