@@ -15,6 +15,7 @@ type limitReservation struct {
 	// Units that end before start may use the reserved amount. The start never moves to a later time.
 	start       time.Duration
 	estimatedAt time.Duration
+	isStalled   bool // see stalled_reservations.go
 }
 
 // updateLimitReservations reserves part of each limit for the first unit, in scheduling order, that
@@ -106,38 +107,56 @@ func (b *Board) mayBackfillLimit(l *limit, of *class) bool {
 	if l.Starts > 0 {
 		end = now + time.Duration(l.Per)
 	}
-	switch {
-	case of.depth > 0 && b.workers.anyLending(): // the reserved unit may be waiting for the parent of this child
+	if of.depth > 0 && b.workers.anyLending() { // the reserved unit may be waiting for the parent of this child
 		return true
-	case end == never:
+	}
+	if of == r.class {
 		return false
 	}
-	if b.clock.hasPassed(r.estimatedAt, classScanInterval) && b.ready.trim(&r.class.waiting) {
-		start := now
-		if l.Starts == 0 {
-			start = b.workers.limitFreeAt(l, r.n)
-		}
-		if _, e := b.bestWorkers(r.class, func(*capacity) bool { return true }); !e.isGuess {
-			start = max(start, e.start)
-		}
-		r.start, r.estimatedAt = min(r.start, start), now
+	validity := classScanInterval
+	if end == never { // only a stall admits the class
+		validity = reserveAfter
 	}
-	return r.start != never && end <= r.start
+	if b.clock.hasPassed(r.estimatedAt, validity) && b.ready.trim(&r.class.waiting) {
+		b.estimateLimitStart(l)
+	}
+	b.awaitStall(r.unit)
+	return r.isStalled || r.start != never && end <= r.start
 }
 
-// limitFreeAt returns the time by which the users of a concurrency limit have left n of it free.
-func (t *workerTable) limitFreeAt(l *limit, n int64) time.Duration {
-	var users []booking
+// estimateLimitStart updates the time at which a limit's reserved unit can start.
+func (b *Board) estimateLimitStart(l *limit) {
+	r, now := &l.reserved, b.clock.elapsed()
+	workers, e := b.bestWorkers(r.class, func(*capacity) bool { return true })
+	start, isStalled := e.start, false
+	if e.isGuess {
+		start, isStalled = now, r.class.isStalledOn(workers, now)
+	}
+	if l.Starts == 0 {
+		users := b.workers.bookingsAt(l)
+		start, isStalled = max(start, l.freeAt(users)), isStalled || b.workers.isStalledAtLimit(l, users)
+	}
+	r.start, r.estimatedAt, r.isStalled = min(r.start, start), now, isStalled
+}
+
+// bookingsAt returns the assigned units that hold a part of a concurrency limit, latest end first.
+func (t *workerTable) bookingsAt(l *limit) (users []booking) {
 	for u, holders := range t.holders {
 		if t.units.classOf(u).claimOn(l) > 0 {
 			users = append(users, t.bookingOf(holders[0], u))
 		}
 	}
 	slices.SortFunc(users, func(u, v booking) int { return cmp.Compare(v.to, u.to) })
+	return users
+}
+
+// freeAt returns the time by which the users have left the reserved amount free, or 0 if it is free.
+func (l *limit) freeAt(users []booking) time.Duration {
+	n := l.reserved.n
 	for _, u := range users {
 		if n += u.class.claimOn(l); n > l.Most {
 			return u.to
 		}
 	}
-	return t.clock.elapsed()
+	return 0
 }

@@ -2,6 +2,7 @@ package board
 
 import (
 	"math"
+	"sync"
 
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/task"
@@ -55,12 +56,7 @@ func (c *class) fitsQuota() bool {
 
 // fitsEmptyQuota reports whether the quota would allow a unit of the class if the owner ran nothing else.
 func (c *class) fitsEmptyQuota() bool {
-	for name, most := range c.usage.owner.quota {
-		if c.footprint.get(name) > most {
-			return false
-		}
-	}
-	return true
+	return !c.footprint.exceeds(c.usage.owner.quota)
 }
 
 // reserveQuotas keeps part of each quota for the owner's first starving unit that exceeds it, so that the
@@ -73,11 +69,14 @@ func (b *Board) reserveQuotas(starving []candidate) {
 			previous[o.next], o.next = true, nil
 		}
 	}
+	running := sync.OnceValue(b.workers.bookingsByOwner)
 	for _, c := range starving {
-		if o := c.usage.owner; o.next == nil && (previous[c.class] || !c.fitsQuota()) {
+		o := c.usage.owner
+		if o.next == nil && (previous[c.class] || !c.fitsQuota()) && !b.workers.isStalledAtQuota(c.class, running()[o]) {
 			o.next = c.class
 			o.nextPriority = int64(c.priority) + int64(b.units.waited(c.units.first()).Seconds())/secondsPerPriority
 			b.owners.anyQuotaReserved = true
+			b.awaitStall(c.units.first())
 		}
 	}
 }

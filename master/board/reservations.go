@@ -25,6 +25,7 @@ type reservation struct {
 	reviewAt    time.Duration // when to look for better workers
 	isOverdue   bool          // see overdueAfter
 	isStale     bool          // a worker has changed since the estimate
+	isStalled   bool          // see stalled_reservations.go
 
 	// The unit needs the room of a task that may be waiting for its children. To avoid a deadlock, the
 	// reservation does not bind child tasks.
@@ -53,7 +54,7 @@ func (r *reservation) binds(of *class, on *worker) bool {
 	switch own := of.reservation; {
 	case !r.isActive(), own != nil && own.number <= r.number && slices.Contains(own.workers, on):
 		return false
-	case r.class.queue.Preemptible && !of.queue.Preemptible:
+	case r.class.queue.Preemptible && !of.queue.Preemptible, r.isStalled && of.timeLimit() == 0:
 		return false
 	}
 	return of.depth == 0 || !slices.ContainsFunc(r.workers, func(w *worker) bool {
@@ -64,6 +65,7 @@ func (r *reservation) binds(of *class, on *worker) bool {
 // setEstimate records when the reserved unit can start.
 func (r *reservation) setEstimate(e estimate, now time.Duration) {
 	r.estimate, r.estimatedAt, r.isStale = e, now, false
+	r.isStalled = e.isGuess && r.class.isStalledOn(r.workers, now)
 	r.awaitsParent = slices.ContainsFunc(r.workers, func(w *worker) bool {
 		return len(w.table.parents) > 0 && (e.isGuess || w.reg.Lent > 0) && !w.fitsBesideParents(r.class)
 	})
@@ -204,6 +206,7 @@ func (b *Board) book(r *reservation, workers []*worker, e estimate) {
 	r.reviewAt = b.clock.elapsed() + reserveAfter
 	if e.isGuess { // A reservation that followed every new guess might never see a worker drain.
 		r.reviewAt += b.units.waited(r.class.waiting.first())
+		b.clock.wakeAt(b.clock.now.Add(reserveAfter))
 	}
 	for _, w := range workers {
 		w.capacity.reserved = append(w.capacity.reserved, r)

@@ -148,7 +148,7 @@ func TestReservationAdmitsChildOfWaitingTask(t *testing.T) {
 	l := newLab(t, gpuNode(4, 2))
 	l.submit(gpuJob("", 1, 0), week)
 	l.submit(gpuJob("", 2, 0), day)
-	l.run(time.Hour)
+	l.run(reserveAfter)
 	child := gpuJob("", 1, 0)
 	l.wantStarted(false, time.Second, l.submit(child, day))
 	child.Depth, child.Parent = 1, l.jobs[0].ID()

@@ -104,6 +104,17 @@ func (w *worker) occupants(yield func(Unit) bool) {
 // timelineFor returns the bookings that a unit of the class must respect. It omits the units that the class
 // can preempt, and the reservations that do not bind the class.
 func (w *worker) timelineFor(of *class) timeline {
+	l := w.runningTimelineFor(of)
+	for _, r := range w.capacity.reserved {
+		if r.binds(of, w) {
+			l.bookings = append(l.bookings, r.bookingOn(w))
+		}
+	}
+	return l
+}
+
+// runningTimelineFor is like timelineFor, but omits all reservations.
+func (w *worker) runningTimelineFor(of *class) timeline {
 	l := timeline{w, make([]booking, 0, len(w.assigned)+len(w.capacity.reserved))}
 	if w.bookings == nil {
 		for u := range w.occupants {
@@ -115,11 +126,6 @@ func (w *worker) timelineFor(of *class) timeline {
 		b.to = max(b.to, now+1) // a unit can outlast its time limit
 		if of.queue.Preemptible || !b.class.isPreemptibleOn(w) {
 			l.bookings = append(l.bookings, b)
-		}
-	}
-	for _, r := range w.capacity.reserved {
-		if r.binds(of, w) {
-			l.bookings = append(l.bookings, r.bookingOn(w))
 		}
 	}
 	return l
