@@ -130,12 +130,12 @@ func (w *Workflow) spec(base settings, options []Option) (task.Spec, error) {
 		}
 	}
 	base.spec.Name, base.spec.Workflow = w.name, &task.Workflow{Plan: plan}
-	spec := workflow.PrepareHooks(base.spec)
-	return spec, spec.Validate()
+	spec, err := workflow.Prepare(base.spec)
+	return spec, cmp.Or(err, spec.Validate())
 }
 
 // Submit creates the workflow and all its steps atomically. The options apply to the workflow as a
-// whole. [Key], [Unique], [At], [In] and [Expire] are useful here; set the other options on the steps.
+// whole. [Key], [Unique], [At], [In], [Timeout] and [Expire] are useful here; set the other options on the steps.
 func (w *Workflow) Submit(ctx context.Context, c *Client, options ...Option) (*WorkflowRun, error) {
 	spec, err := w.spec(settings{}, options)
 	if err != nil {

@@ -97,6 +97,12 @@ func (r reader) outcome(ctx context.Context, id task.ID) board.Answer {
 		return board.Answer{Err: err}
 	case o.Status == "":
 		return board.Answer{Runs: []task.ID{o.Decider}}
+	case o.Status.IsFailure():
+		if isAllowed, err := r.allowsFailure(ctx, id); err != nil {
+			return board.Answer{Err: err}
+		} else if isAllowed {
+			o.Status = task.StatusDone
+		}
 	}
 	return board.Answer{Ended: true, Status: o.Status, Runs: o.Retries()}
 }

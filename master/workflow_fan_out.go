@@ -33,7 +33,9 @@ func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, store
 	fail := func(why any) (board.JobResult, error) {
 		return ending(task.StatusFailed, "cannot fan out over the result of %s: %v", source, why), nil
 	}
-	switch {
+	switch before, _ := f.Known(); {
+	case before.Tolerates(f.Status):
+		return skipping(source, "its dependency "+string(source)+" failed, so there are no items"), nil
 	case o.IsArray || len(f.Last.Steps) > 0:
 		return fail("it is an array or a workflow, but the items must come from a single task")
 	case f.Status != task.StatusDone || f.Last.Outcome == "" || f.Last.ResultBytes > 0 && f.Last.Artifacts.Result == "":
@@ -65,6 +67,7 @@ func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, store
 	if err != nil {
 		return fail(err)
 	}
+	shape.Together, shape.MaxFails = spec.EachJobs, spec.EachMaxFails
 	key, err := j.sealKeyFor(ctx, spec)
 	if err != nil {
 		return board.JobResult{}, err

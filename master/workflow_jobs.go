@@ -80,6 +80,8 @@ func (j jobRunner) advance(ctx context.Context, job board.Job) (board.JobResult,
 	switch {
 	case err != nil:
 		return ending(task.StatusFailed, "%v", err), nil
+	case spec.AwaitsCondition():
+		return j.decide(ctx, id, spec, data)
 	case spec.AwaitsItems():
 		return j.fanOut(ctx, id, spec, data)
 	case spec.Workflow == nil:
@@ -89,7 +91,7 @@ func (j jobRunner) advance(ctx context.Context, job board.Job) (board.JobResult,
 		if err != nil {
 			return ending(task.StatusFailed, "%v", err), nil
 		}
-		return j.examineSteps(ctx, job, m)
+		return j.supervise(ctx, job, spec, m, laterOf(manifest.Stat.Ctime, spec.Starts(data.Stat.Ctime)))
 	case job.Stop != "":
 		return ending(job.Stop, ""), nil
 	case len(spec.Workflow.Plan) > 0:
@@ -160,6 +162,9 @@ func (j jobRunner) examineSteps(ctx context.Context, job board.Job, m workflow.M
 		case o.Succeeded():
 			s.Status = task.StatusDone
 		}
+		if succeeded[s.ID] { // an allowed failure
+			s.Status = task.StatusDone
+		}
 	}
 	if len(waiting.Unfinished) > 0 {
 		return waiting, nil
@@ -202,11 +207,13 @@ func (j jobRunner) readStatuses(ctx context.Context, ids []task.ID, unfinished f
 }
 
 // readFailure fills in the name and last attempt of an unsuccessful step. If the step was skipped
-// because of a task that is missing from the succeeded map, it adds that task.
+// because of a task that is missing from the succeeded map, it adds that task. An allowed failure is
+// entered as a success.
 func (j jobRunner) readFailure(ctx context.Context, s *workflow.FinishedStep, succeeded map[task.ID]bool) error {
 	f, err := j.readFinished(ctx, s.ID)
 	spec, _ := f.Known()
 	s.Name, s.Last = cmp.Or(spec.Step, spec.Name), f.Last
+	succeeded[s.ID] = spec.Tolerates(s.Status)
 	if _, known := succeeded[f.Last.SkippedFor]; err != nil || known || f.Last.SkippedFor == "" {
 		return err
 	}
@@ -224,7 +231,7 @@ func (j jobRunner) readFinished(ctx context.Context, id task.ID) (f task.Finishe
 		f = task.Finished{ID: id, Spec: task.Inline(spec.Bytes), Attempts: task.LastAttempt(children.Names)}
 	}
 	if err == nil && status.Err == nil {
-		f.Status = task.ParseStatus(status.Bytes)
+		f.Status, f.Ended = task.ParseStatus(status.Bytes), status.Stat.Ctime
 	}
 	if f.Attempts > 0 {
 		var data []byte

@@ -103,7 +103,7 @@ func (c *Client) byID(ctx context.Context, ids ...task.ID) (map[task.ID]Task, er
 // mayMeet reports whether t satisfies a dependency condition, or is unfinished and still could. The
 // zero Task stands for a missing task.
 func mayMeet(t Task, ends task.Ending) bool {
-	return t.ID != "" && t.Ended.IsZero() || ends.MetBy(task.Status(t.State))
+	return t.ID != "" && t.Ended.IsZero() || ends.MetBy(task.Status(t.State)) || t.Spec.Tolerates(task.Status(t.State))
 }
 
 // Retry returns the newest task that was submitted as a retry of the given task, or "" if there is

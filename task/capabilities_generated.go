@@ -37,6 +37,7 @@ var fieldCapabilities = [...]string{
 	"placeholders",
 	"workflow",
 	"held_with",
+	"step_rules",
 	"lost_after",
 }
 
@@ -128,6 +129,9 @@ func (s *Spec) requireForFields() {
 	}
 	if s.HeldWith != "" || s.Control == ControlStart {
 		s.require("held_with")
+	}
+	if s.usesStepRules() {
+		s.require("step_rules")
 	}
 	if s.LostAfter > 0 {
 		s.require("lost_after")

@@ -118,6 +118,7 @@ func (f *Finished) shortenSpec(limit int) {
 		RetryRoot: ID(firstBytes(string(s.RetryRoot), maxFinishedText)), RetryPartial: s.RetryPartial, RetryRemaining: s.RetryRemaining,
 		Workflow: s.Workflow.summary(), StepOf: ID(firstBytes(string(s.StepOf), maxFinishedText)), Step: firstBytes(s.Step, maxFinishedText),
 		Schedule: firstBytes(s.Schedule, maxFinishedText), ScheduledAt: s.ScheduledAt, Labels: s.validLabels(),
+		AllowFailure: s.AllowFailure,
 	}.Encode())
 }
 

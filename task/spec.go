@@ -186,6 +186,25 @@ type Spec struct {
 	StepOf   ID        `json:"step_of,omitempty"`
 	Step     string    `json:"step,omitempty"`
 
+	// WorkflowTimeout limits a workflow's run time, which begins when its steps may start. At the limit, the
+	// steps are cancelled and the workflow ends as [StatusExpired].
+	WorkflowTimeout Duration `json:"workflow_timeout,omitzero"`
+
+	// If is a step's condition, which the master evaluates when the dependencies are met. If it is true, the
+	// master sets IfMet. Otherwise the step is skipped, with its own ID in [Attempt].SkippedFor.
+	If    string `json:"if,omitempty"`
+	IfMet bool   `json:"if_met,omitempty"`
+
+	// AllowFailure makes a step's failure count as a success for its dependents and its workflow.
+	AllowFailure bool `json:"allow_failure,omitempty"`
+
+	// Finally exempts a step from the cancellation and the timeout of a workflow that has started.
+	Finally bool `json:"finally,omitempty"`
+
+	// EachJobs and EachMaxFails become Together and MaxFails in the [Array] of a fan-out.
+	EachJobs     int `json:"each_jobs,omitempty"`
+	EachMaxFails int `json:"each_max_fails,omitempty"`
+
 	// Schedule names the schedule that submitted this task, if any. ScheduledAt is the time for which
 	// the run was scheduled. Steps, hooks and retries inherit ScheduledAt.
 	Schedule    string    `json:"schedule,omitempty"`
@@ -367,7 +386,7 @@ func (s Spec) Validate() error {
 			return fmt.Errorf("task: spec: %w", err)
 		}
 	}
-	if err := cmp.Or(s.validateOwner(), s.validateLabels(), s.validateWebhook(), s.validateInputs(), s.validateInterpreter(), s.validateImage(), s.validateNodes(), s.validateGPUShare(), s.validateEnv(), s.validateSecrets(), s.validateSignal(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray(), s.validateWorkflow(), s.validateMaxMemory(), s.validateDebounce()); err != nil {
+	if err := cmp.Or(s.validateOwner(), s.validateLabels(), s.validateWebhook(), s.validateInputs(), s.validateInterpreter(), s.validateImage(), s.validateNodes(), s.validateGPUShare(), s.validateEnv(), s.validateSecrets(), s.validateSignal(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray(), s.validateWorkflow(), s.validateStepRules(), s.validateMaxMemory(), s.validateDebounce()); err != nil {
 		return err
 	}
 	return s.validateText()

@@ -23,6 +23,10 @@ func (s *Spec) isSimple() bool {
 		!s.Singleton &&
 		s.Requires == nil &&
 		s.Debounce == nil &&
+		s.WorkflowTimeout == 0 &&
+		s.EachJobs == 0 &&
+		s.EachMaxFails == 0 &&
+		!s.IfMet &&
 		s.Edited == nil &&
 		s.Control == "" &&
 		s.Task == "" &&
@@ -47,6 +51,9 @@ func (s *Spec) isSimple() bool {
 		s.KeyFor == 0 &&
 		!s.Unique &&
 		s.Interpreter == "" &&
+		s.If == "" &&
+		!s.AllowFailure &&
+		!s.Finally &&
 		s.MaxMemory == 0 &&
 		s.Nodes == 0 &&
 		s.Image == "" &&
@@ -73,6 +80,7 @@ func (s *Spec) isSimple() bool {
 // clearFirstRun clears the fields that a rerun does not keep.
 func (s *Spec) clearFirstRun() {
 	s.Debounce = nil
+	s.IfMet = false
 	s.HeldWith = ""
 	s.RetryRemaining = false
 	s.Held = false
@@ -91,6 +99,7 @@ func (s *Spec) clearAmbient() {
 	s.Parent = ""
 	s.Depth = 0
 	s.Singleton = false
+	s.IfMet = false
 }
 
 // validateText applies [checkText] to the spec's strings.
@@ -110,6 +119,7 @@ func (s *Spec) validateText() error {
 		checkText(s.Dir),
 		checkText(s.Handler),
 		checkText(s.Key),
+		checkText(s.If),
 		checkTextPairs(s.On),
 		checkText(s.Constraint),
 		checkText(s.Webhook),

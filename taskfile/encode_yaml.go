@@ -55,10 +55,12 @@ func (f Format) taskNode(file *File, t Task) (*yaml.Node, error) {
 		node.Content = []*yaml.Node{textNode(runField), arguments}
 	case len(t.Argv) > 0:
 		node.Content = []*yaml.Node{textNode(runField), listNode(t.Argv)}
+	case t.IsScript:
+		node.Content = []*yaml.Node{textNode(scriptField), textNode(t.Shell)}
 	case t.Shell != "":
 		node.Content = []*yaml.Node{textNode(runField), textNode(t.Shell)}
 	}
-	if len(t.Values)+len(t.After) == 0 {
+	if len(t.Values)+len(t.After) == 0 && !t.IsScript {
 		return node.Content[1], nil
 	}
 	for _, field := range f.Fields {

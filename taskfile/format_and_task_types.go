@@ -67,6 +67,8 @@ type Task struct {
 	Argv    []string        // a program and its arguments
 	Payload json.RawMessage // the handler's input
 
+	IsScript bool // Shell comes from the field "script" instead of "run"
+
 	Values []Value // field values, including defaults, in the order of [Format].Fields
 	After  []Link  // dependencies within this file
 	At     Place
@@ -127,7 +129,7 @@ func (f Format) field(name string) (Field, bool) {
 }
 
 func (f Format) names() []string {
-	names := []string{runField}
+	names := []string{runField, scriptField}
 	for _, field := range f.Fields {
 		names = append(names, field.Name)
 	}
@@ -141,6 +143,8 @@ var foreignFieldNames = map[string]string{
 	"cwd": "dir", "workdir": "dir", "working-directory": "dir", "working_dir": "dir", "chdir": "dir",
 	"environment": "env", "variables": "env", "vars": "env", "memory": "mem", "runs-on": "on", "labels": "on", "tags": "on",
 	"timeout-minutes": "timeout", "time_limit": "timeout", "time": "timeout", "matrix": "array", "strategy": "array", "retry": "retries",
+	"when": "if", "preconditions": "if", "continue-on-error": "allow-failure", "continueOn": "allow-failure", "always": "finally",
+	"source": scriptField, "secrets": "secret", "parallelism": "jobs",
 }
 
 // suggestion returns a "did you mean" suffix for an error about an unknown word, or "" if none of

@@ -13,7 +13,8 @@ func (f Format) Schema() []byte {
 	texts := object{"type": []string{"string", "number", "boolean"}}
 	command := object{"oneOf": []any{object{"type": "string", "minLength": 1}, object{"type": "array", "minItems": 1, "items": texts}}}
 	run := object{"description": "The command: a string is run by a shell, and a list is a program with its arguments. For a handler, this is its payload and can have any type"}
-	fields := object{runField: run}
+	script := object{"type": "string", "description": "A script, instead of run. A #! line selects the interpreter. A shell script stops at the first failing command"}
+	fields := object{runField: run, scriptField: script}
 	for _, field := range f.Fields {
 		fields[field.Name] = field.schema(texts)
 	}

@@ -24,7 +24,11 @@ const (
 	maxMerges = 10        // nesting depth of merged maps
 )
 
-const runField = "run"
+// The fields that hold a task's command.
+const (
+	runField    = "run"
+	scriptField = "script"
+)
 
 // Parse parses a workflow file in YAML or JSON. Any error is an [*Error].
 func (f Format) Parse(data []byte) (*File, error) {
@@ -170,8 +174,9 @@ func (r *parser) topLevelValue(file *File, p pair) error {
 // A rawTask holds the fields of one task before defaults are applied. The file's "defaults" section
 // is also parsed into a rawTask.
 type rawTask struct {
-	run    *yaml.Node // nil if not set
-	values map[string]Value
+	run      *yaml.Node // nil if not set
+	isScript bool       // run is the value of the field "script"
+	values   map[string]Value
 }
 
 func (r *parser) rawTask(n *yaml.Node, what string) (*rawTask, error) {
@@ -185,11 +190,14 @@ func (r *parser) rawTask(n *yaml.Node, what string) (*rawTask, error) {
 		return nil, err
 	}
 	for _, p := range pairs {
-		if p.name == runField {
-			d.run = p.value
+		f, ok := r.field(p.name)
+		if p.name == runField || p.name == scriptField && !ok {
+			if d.run != nil {
+				return nil, p.at.errorf("%s has both run and script: remove one", what)
+			}
+			d.run, d.isScript = p.value, p.name == scriptField
 			continue
 		}
-		f, ok := r.field(p.name)
 		if !ok {
 			return nil, p.at.errorf("there is no field %.60q%s", p.name, r.suggestion(p.name, r.names()))
 		}
@@ -275,14 +283,18 @@ func (r *parser) task(named pair, d, defaults *rawTask) (Task, error) {
 	run, calls := d.run, slices.ContainsFunc(r.Fields, func(f Field) bool {
 		return f.Calls && (d.values[f.Name].Texts != nil || defaults.values[f.Name].Texts != nil)
 	})
-	if run == nil {
-		run = defaults.run
+	if t.IsScript = d.isScript; run == nil {
+		run, t.IsScript = defaults.run, defaults.isScript
 	}
 	var err error
 	switch {
 	case run == nil && !calls:
 		err = t.At.errorf("%s has no command: add a %s field", t.Name, runField)
 	case run == nil:
+	case t.IsScript && calls:
+		err = placeOf(run).errorf("%s has a handler, so it cannot have a script", t.Name)
+	case t.IsScript && resolveAlias(run).Kind != yaml.ScalarNode:
+		err = placeOf(run).errorf(`the script of %s must be text: write "script: |", and indent its lines`, t.Name)
 	case calls:
 		t.Payload, err = r.payload(run)
 	default:

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"golang.org/x/sync/errgroup"
 
@@ -27,13 +28,14 @@ func missingResult(err error) error {
 // A dependencyReader writes the results of a task's dependencies to the directory $MW_AFTER.
 type dependencyReader struct {
 	dependency.Reader
-	dir string
+	dir       string
+	isFinally bool
 
 	counterparts *counterparts // set while an element with a task.EachElement dependency is prepared
 }
 
 func (w *Worker) dependencyReader(a *attempt) dependencyReader {
-	return dependencyReader{counterparts: a.counterparts, dir: a.afterDir, Reader: dependency.Reader{
+	return dependencyReader{counterparts: a.counterparts, dir: a.afterDir, isFinally: a.spec.Finally, Reader: dependency.Reader{
 		Tasks: a.tasks, Session: a.session, Retries: &w.retries, Servers: w.cfg.Coordinator.Servers, Blobs: w.blobs, Patience: downloadPatience, Tree: a.tree,
 	}}
 }
@@ -61,7 +63,7 @@ func (d dependencyReader) write(ctx context.Context, after []task.After) error {
 			} else {
 				arrays[i], err = d.writeTask(reading, a)
 			}
-			return err
+			return d.unlessOptional(a, err)
 		})
 	}
 	if err := g.Wait(); err != nil {
@@ -69,12 +71,27 @@ func (d dependencyReader) write(ctx context.Context, after []task.After) error {
 	}
 	for i, id := range arrays { // one at a time, because an array can have millions of elements
 		if id != "" {
-			if err := d.writeArray(ctx, after[i], id); err != nil {
+			if err := d.unlessOptional(after[i], d.writeArray(ctx, after[i], id)); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+// unlessOptional lets a finally step clean up although the result of another step is lost. It deletes the
+// files of that result, because they may be incomplete.
+func (d dependencyReader) unlessOptional(a task.After, err error) error {
+	if !d.isFinally || a.If != task.IfAny || missingResult(err) == nil {
+		return err
+	}
+	entries, err := os.ReadDir(d.dir)
+	for _, entry := range entries {
+		if strings.HasPrefix(entry.Name(), string(a.Task)) {
+			err = cmp.Or(err, os.Remove(filepath.Join(d.dir, entry.Name())))
+		}
+	}
+	return err
 }
 
 // writeTask writes the result of one dependency, or of the retry that succeeded in its place. For an

@@ -37,6 +37,9 @@ type Workflow struct {
 	Params map[string]Text        `json:"params,omitempty" doc:"Environment variables for all tasks and hooks."`
 	Tasks  map[string]TaskRequest `json:"tasks"` // The steps, by name.
 
+	Timeout Duration        `json:"timeout,omitempty" doc:"The time limit of the whole workflow, from its start."`
+	Secret  map[string]Text `json:"secret,omitempty" doc:"Environment variables for all tasks and hooks, each with the name of a stored secret."`
+
 	Debouncing
 	Lineage
 
@@ -51,7 +54,7 @@ type Workflow struct {
 // Options returns the settings of the whole workflow, as a task with a placeholder handler.
 func (w Workflow) Options() TaskRequest {
 	return TaskRequest{Handler: "workflow", Name: w.Name, Key: w.Key, Unique: w.Unique, Debouncing: w.Debouncing, Env: w.Params, After: w.After, OnFailure: w.OnFailure, OnSuccess: w.OnSuccess,
-		Label: w.Label, Webhook: w.Webhook, Lineage: w.Lineage}
+		Label: w.Label, Webhook: w.Webhook, Lineage: w.Lineage, Timeout: w.Timeout, Secret: w.Secret}
 }
 
 // SubmittedWorkflow identifies a workflow, and its tasks by name.

@@ -23,6 +23,7 @@ import (
 // row of [option.Table] that does not refer to the client's machine.
 type TaskRequest struct {
 	Run     json.RawMessage `json:"run,omitempty" doc:"A shell command line, or a list with a program and its arguments. With handler, the handler's argument, which can be any JSON value."`
+	Script  string          `json:"script,omitempty" doc:"A script, instead of run. A #! line selects the interpreter. A shell script stops at the first failing command."`
 	Handler string          `json:"handler,omitempty" doc:"The name of a handler that workers have registered."`
 	Name    string          `json:"name,omitempty" doc:"A name for listings and filters."`
 	Label   map[string]Text `json:"label,omitempty" doc:"Free labels, which filters and handlers can read. They do not select workers."`
@@ -50,6 +51,10 @@ type TaskRequest struct {
 	AfterAny    List `json:"after-any,omitempty" doc:"Start after these tasks have finished, whatever their outcome."`
 	AfterFailed List `json:"after-failed,omitempty" doc:"Start after these tasks have failed."`
 	AfterEach   List `json:"after-each,omitempty" doc:"Start each element of an array after the element with the same number in this array has succeeded."`
+
+	If           string `json:"if,omitempty" doc:"In a workflow, run the step only if this expression over params, steps and states is true."`
+	AllowFailure bool   `json:"allow-failure,omitempty" doc:"In a workflow, a failure of this step neither skips its dependents nor fails the workflow."`
+	Finally      bool   `json:"finally,omitempty" doc:"In a workflow, run the step after all other steps, even after a failure, a cancellation or a timeout."`
 
 	Nodes  int             `json:"nodes,omitempty" doc:"The number of workers, each of which provides the requested resources."`
 	CPUs   Text            `json:"cpus,omitempty" doc:"The number of worker slots."`
@@ -101,6 +106,11 @@ func (r TaskRequest) Spec() (spec task.Spec, _ submit.Elements, err error) {
 	in := r.options()
 	if err = cmp.Or(r.readRun(&in.Command), r.readLineage(&in.Command), r.readFailureHandler(&in.Command), r.readValues(&in)); err == nil {
 		spec, err = option.Parse(in)
+	}
+	if err == nil {
+		err = option.ApplyScript(&spec, option.ScriptUse{
+			IsScript: r.Script != "", HasItems: len(r.Values)+len(r.EachFrom) > 0, HasNumbers: len(r.Array) > 0,
+		})
 	}
 	if err != nil {
 		return spec, submit.Elements{}, err
@@ -156,6 +166,11 @@ func texts(m map[string]Text) (out map[string]string) {
 
 func (r TaskRequest) readRun(spec *task.Spec) error {
 	switch {
+	case r.Script != "" && (r.Handler != "" || len(r.Run) > 0):
+		return errors.New(`"script" cannot be combined with "run" or "handler"`)
+	case r.Script != "":
+		spec.Shell = r.Script
+		return nil
 	case r.Handler != "":
 		spec.Handler, spec.Payload = r.Handler, r.Run
 		return nil

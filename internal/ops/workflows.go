@@ -128,6 +128,9 @@ func (d Direct) controlSteps(ctx context.Context, action Action, ids []task.ID) 
 		var steps []submit.Task
 		steps, err = d.Client.Steps(ctx, t.ID)
 		for _, s := range steps {
+			if action == Hold && s.Spec.Finally { // A held finally step would block a later cancellation.
+				continue
+			}
 			if s.Spec.StepOf == t.ID && s.Ended.IsZero() == (action != Remove) {
 				targets = append(targets, s.ID)
 			}

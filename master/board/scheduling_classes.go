@@ -35,7 +35,7 @@ type classKey struct {
 
 func classKeyOf(s task.Spec) classKey {
 	k := classKey{priority: int8(s.Urgency()), isArray: s.Array != nil, isHook: s.HookOf != "", queueName: s.QueueName(), ownerName: ownerOf(&s), needs: s.Demand().Key()}
-	k.isWorkflow, k.isManaged = s.Workflow != nil, s.Workflow != nil || s.AwaitsItems()
+	k.isWorkflow, k.isManaged = s.Workflow != nil, s.Workflow != nil || s.AwaitsItems() || s.AwaitsCondition()
 	k.depth = int8(min(max(0, s.Depth), task.MaxDepth))
 	if s.Nodes > 1 && s.Array == nil {
 		k.nodes = s.Nodes

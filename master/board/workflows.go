@@ -2,12 +2,14 @@ package board
 
 import (
 	"slices"
+	"time"
 
 	"github.com/mwqueue/mw/internal/record/bulk"
 	"github.com/mwqueue/mw/task"
 )
 
-// A managedTable tracks the tasks that no worker runs: workflows, and fan-outs that are not arrays yet.
+// A managedTable tracks the tasks that no worker runs: workflows, fan-outs that are not arrays yet, and
+// steps whose condition has not been evaluated.
 //
 // A managed task waits for its start time, hold and dependencies like any other task. Instead of
 // joining a ready queue, it then gets a [Job]. A workflow gets another job when its steps have
@@ -37,6 +39,9 @@ type Job struct {
 	Unit Unit
 	Stop task.Status // set if the workflow was cancelled or has expired; the job must not create steps
 
+	Started bool      // this master has started the workflow's steps
+	Now     time.Time // on ZooKeeper's clock
+
 	id uint32
 }
 
@@ -50,6 +55,13 @@ type JobResult struct {
 
 	// Unfinished holds the tasks that the workflow must wait for. Steps holds the workflow's own steps.
 	Unfinished, Steps bulk.Set
+
+	// Finally holds the steps that must run although the workflow stops. They are in Unfinished only if no other
+	// step is.
+	Finally bulk.Set
+
+	// Deadline is the time on ZooKeeper's clock at which the workflow times out. It is optional.
+	Deadline time.Time
 
 	// Status and Attempt are set if the task must end.
 	Status  task.Status
@@ -103,7 +115,7 @@ func (b *Board) Jobs() (jobs []Job) {
 			t.inFlight++
 			m.job, m.isDue = t.lastJob, false
 			b.units.setState(r, moving)
-			jobs = append(jobs, Job{Unit: u, Stop: m.stop, id: m.job})
+			jobs = append(jobs, Job{Unit: u, Stop: m.stop, Started: m.started, Now: b.clock.serviceNow(), id: m.job})
 		}
 	}
 	return jobs
@@ -125,6 +137,9 @@ func (b *Board) JobEnded(j Job, result JobResult) {
 		b.enqueue(u, r)
 	case result.Incomplete:
 		b.units.setState(r, awaitingDeps)
+	case m.stop == "" && !result.Deadline.IsZero() && !b.clock.isFuture(result.Deadline):
+		m.stop = task.StatusExpired
+		b.enqueue(u, r)
 	case len(result.Unfinished) > 0:
 		b.awaitSteps(u, r, m, result)
 	default:
@@ -155,11 +170,16 @@ func (b *Board) awaitSteps(u Unit, r *record, m *managedTask, result JobResult) 
 		}
 	}
 	b.deps.pinSteps(u, result.Steps)
-	if m.stop != "" {
-		b.addBulk(u, r, &Answer{Spec: task.Spec{Control: task.ControlCancel, Payload: bulk.Payload(result.Steps)}})
+	mustCancel := m.stop != "" && !result.Finally.Has(result.Unfinished[0].First)
+	if mustCancel {
+		targets := bulk.Of(slices.DeleteFunc(slices.Collect(result.Steps.All()), result.Finally.Has))
+		b.addBulk(u, r, &Answer{Spec: task.Spec{Control: task.ControlCancel, Payload: bulk.Payload(targets)}})
+	}
+	if m.stop == "" && !result.Deadline.IsZero() {
+		b.timers.expireAt(u, result.Deadline)
 	}
 	b.units.setState(r, awaitingDeps)
-	if m.stop == "" {
+	if !mustCancel {
 		m.started = true
 		b.deps.startSteps(u, b.enqueue)
 	}

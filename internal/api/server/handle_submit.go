@@ -77,6 +77,9 @@ func (c *call) parseStep(ctx context.Context, request api.TaskRequest, steps map
 	if m.Spec, m.Elements, err = request.Spec(); err != nil {
 		return m, nil, invalid(err)
 	}
+	if steps == nil && (request.If != "" || request.AllowFailure || request.Finally) {
+		return m, nil, invalidf(`"if", "allow-failure" and "finally" are only allowed for the steps of a workflow`)
+	}
 	existing, within, err := request.Dependencies(steps)
 	if err != nil {
 		return m, nil, invalid(err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/condition"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/task"
 )
@@ -63,9 +64,15 @@ func (c *call) parseWorkflow(ctx context.Context, w api.Workflow) (task.Spec, er
 		plan[i] = task.Step{Name: name, Spec: m.Spec, After: after, Values: m.Elements.Values, Chosen: workflow.Chosen(m.Elements.Chosen)}
 	}
 	m, err := c.parseTask(ctx, w.Options())
+	if err != nil {
+		return task.Spec{}, err
+	}
 	spec := m.Spec
 	spec.Workflow, spec.Handler, spec.Env = &task.Workflow{Params: spec.Env, Plan: plan}, "", nil
-	return workflow.PrepareHooks(spec), err
+	if spec, err = workflow.Prepare(spec); err != nil {
+		return spec, invalid(err)
+	}
+	return spec, nil
 }
 
 func (c *call) submitWorkflow(ctx context.Context, in api.Submission[task.Spec]) (ops.WorkflowRef, error) {
@@ -94,6 +101,9 @@ func (c *call) submitWorkflow(ctx context.Context, in api.Submission[task.Spec])
 func (c *call) admitSteps(ctx context.Context, w *task.Workflow) error {
 	if err := checkBatch(len(w.Plan)); err != nil {
 		return err
+	}
+	if err := condition.CheckPlan(w); err != nil {
+		return invalid(err)
 	}
 	for i, step := range w.Plan {
 		if err := c.admitFields(ctx, &w.Plan[i].Spec); err != nil {

@@ -465,6 +465,7 @@ export interface TaskRequest {
   "after-any"?: string | number | boolean | Array<string | number | boolean>;
   "after-each"?: string | number | boolean | Array<string | number | boolean>;
   "after-failed"?: string | number | boolean | Array<string | number | boolean>;
+  "allow-failure"?: boolean;
   "array"?: string | number | boolean | Array<string | number | boolean>;
   "at"?: string;
   "at-most-once"?: boolean;
@@ -479,10 +480,12 @@ export interface TaskRequest {
   "exclusive"?: boolean;
   "expire"?: string | number;
   "fail-on"?: string | number | boolean | Array<string | number | boolean>;
+  "finally"?: boolean;
   "gpus"?: string | number | boolean;
   "grace"?: string | number;
   "handler"?: string;
   "hold"?: boolean;
+  "if"?: string;
   "image"?: string;
   "in"?: string | number;
   "inherit-files"?: boolean;
@@ -508,6 +511,7 @@ export interface TaskRequest {
   "retries"?: number;
   "retry-on"?: string | number | boolean | Array<string | number | boolean>;
   "run"?: any;
+  "script"?: string;
   "secret"?: Record<string, string | number | boolean>;
   "shell"?: string;
   "signal"?: string;
@@ -605,8 +609,10 @@ export interface Workflow {
   "on-success"?: string;
   "params"?: Record<string, string | number | boolean>;
   "parent"?: string;
+  "secret"?: Record<string, string | number | boolean>;
   "successor"?: boolean;
   "tasks": Record<string, TaskRequest> | null;
+  "timeout"?: string | number;
   "unique"?: string;
   "webhook"?: string;
 }
@@ -1658,6 +1664,7 @@ export interface TaskSignal {
 
 export interface TaskSpec {
   "after"?: Array<TaskAfter>;
+  "allow_failure"?: boolean;
   "argv"?: Array<string>;
   "array"?: TaskArray;
   "at"?: string;
@@ -1671,17 +1678,22 @@ export interface TaskSpec {
   "depth"?: number;
   "dir"?: string;
   "dir_id"?: string;
+  "each_jobs"?: number;
+  "each_max_fails"?: number;
   "edited"?: TaskEdited;
   "encrypted_env"?: string;
   "env"?: Record<string, string>;
   "exclusive"?: boolean;
   "expire"?: string | number;
   "fail_on"?: Array<string>;
+  "finally"?: boolean;
   "grace"?: string | number;
   "handler"?: string;
   "held"?: boolean;
   "held_with"?: string;
   "hook_of"?: string;
+  "if"?: string;
+  "if_met"?: boolean;
   "image"?: string;
   "inputs"?: TaskInputs;
   "interpreter"?: string;
@@ -1724,6 +1736,7 @@ export interface TaskSpec {
   "unique"?: boolean;
   "webhook"?: string;
   "workflow"?: TaskWorkflow;
+  "workflow_timeout"?: string | number;
 }
 
 export interface TaskStep {

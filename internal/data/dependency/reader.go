@@ -77,11 +77,15 @@ func (d Reader) Resolve(ctx context.Context, a task.After) (task.ID, *task.Attem
 			o, err = d.Retries.Outcome(ctx, d.Session, id, lookup.Everything)
 			return err
 		})
+		var spec task.Spec
+		if err == nil && o.Failed() {
+			spec, err = d.ReadSpec(ctx, id)
+		}
 		switch {
 		case errors.Is(err, lookup.ErrNoTask):
 			found, err = false, nil
 		case err != nil:
-		case o.Failed(): // the master has seen a successful retry, which was deleted since
+		case o.Failed() && !spec.Tolerates(o.Status): // the master has seen a successful retry, which was deleted since
 			return "", nil, MissingError(fmt.Sprintf("the result of %s is missing: its state is %s, and it has no successful retry", id, o.Status))
 		case o.IsArray && o.Elements != nil:
 			return id, nil, nil

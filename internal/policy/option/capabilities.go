@@ -63,4 +63,5 @@ var orderedCapabilities = []Capability{
 	{"placeholders", "s.needsParsedPlaceholders()"},
 	{"workflow", "s.needsWorkflows()"},
 	{"held_with", `s.HeldWith != "" || s.Control == ControlStart`},
+	{"step_rules", "s.usesStepRules()"},
 }

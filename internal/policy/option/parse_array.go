@@ -28,6 +28,7 @@ func ParseArray(in Input, spec *task.Spec) (e Elements, err error) {
 	var columns []string
 	switch {
 	case in.has("each-from"): // A fan-out must be valid as an array, but the master sets the real array.
+		LimitFanOut(in, spec)
 		err = SetArray(spec, task.Array{Count: 1}, workflow.ItemFields(*spec))
 		spec.Array = nil
 		return e, err
@@ -50,6 +51,11 @@ func ParseArray(in Input, spec *task.Spec) (e Elements, err error) {
 	return e, SetArray(spec, shape, columns)
 }
 
+// LimitFanOut stores the options "jobs" and "max-fails" in a fan-out.
+func LimitFanOut(in Input, spec *task.Spec) {
+	spec.EachJobs, spec.EachMaxFails = valueOf[int](in, "jobs"), valueOf[int](in, "max-fails")
+}
+
 // CheckArray rejects conflicting options of the group [Arrays].
 func CheckArray(in Input) error {
 	each := "each"
@@ -59,10 +65,11 @@ func CheckArray(in Input) error {
 	switch isArray := in.has("array") || in.has("each"); {
 	case in.has("array") && in.has("each"), isArray && in.has("each-from"):
 		return in.errorf("give only one of --array, --%s and --each-from", each)
-	case !isArray && valueOf[int](in, "jobs") != 0:
-		return in.errorf("--jobs requires --array or --%s", each)
-	case !isArray && in.has("max-fails") && in.Unmet("max-fails") != Drop:
-		return in.errorf("--max-fails requires --array or --%s", each)
+	case isArray || in.has("each-from"):
+	case valueOf[int](in, "jobs") != 0:
+		return in.errorf("--jobs requires --array, --%s or --each-from", each)
+	case in.has("max-fails") && in.Unmet("max-fails") != Drop:
+		return in.errorf("--max-fails requires --array, --%s or --each-from", each)
 	}
 	return nil
 }

@@ -55,3 +55,11 @@ func invalidTask(source, text string, inWorkflow bool) error {
 	}
 	return fmt.Errorf("%s: invalid task %.40q: want 42, task-0000000042, key=K or name=NAME", source, text)
 }
+
+// parseCondition stores a step's condition. Package condition checks it together with the whole workflow.
+func parseCondition(p *parser, value any) error {
+	if p.spec.If = strings.TrimSpace(value.(string)); p.spec.If == "" {
+		return p.errorf("--if is empty: write a condition, or remove the field")
+	}
+	return nil
+}

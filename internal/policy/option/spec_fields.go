@@ -67,7 +67,11 @@ var otherFields = []Field{
 	{"Singleton", Public | Unsealed | Ambient},
 	{"Requires", Public | Unsealed},
 	{"Debounce", Public | Unsealed | FirstRun}, // Submitting overwrites its references to other tasks.
+	{"WorkflowTimeout", Public | Unsealed},
+	{"EachJobs", Public | Unsealed},
+	{"EachMaxFails", Public | Unsealed},
 
+	{"IfMet", Managed | Public | Unsealed | FirstRun | Ambient},
 	{"Seal", Managed | Unsealed | RawText},
 	{"Edited", Managed | Unsealed}, // Its digest depends on private fields.
 	{"Control", Managed | Public},

@@ -14,7 +14,7 @@ var Table = []Option{{
 }, {
 	Name: "secret", Type: Pairs, Example: "DB=db-password", Capability: "secrets",
 	Help:  "put the secret `NAME` into the environment variable NAME; VAR=NAME chooses the variable; see \"mw secret\"; repeatable",
-	Field: Field{"Secrets", RawText}, Python: "secrets", parse: parseSecrets,
+	Field: Field{"Secrets", RawText}, Use: TopLevel, Python: "secrets", parse: parseSecrets,
 }, {
 	Name: "label", Type: Pairs, Example: "tenant=acme",
 	Help:  "attach the label `K=V`, for filters such as \"mw ps --label\"; repeatable; to select workers by their labels, use --on",
@@ -104,6 +104,18 @@ var Table = []Option{{
 	Help: "start each element of an array after the element with the same number in the array `TASK` has succeeded",
 	Use:  Custom | NoPython | NoCron, After: task.After{If: task.IfDone, Each: task.EachElement},
 }, {
+	Name: "if", Type: Text, Group: Dependencies, Example: "1 < 2", Capability: "step_rules",
+	Help:  "run the step only if `EXPR` is true; it can use params.NAME, steps.NAME.state, steps.NAME.result and states",
+	Field: Field{"If", Private}, Use: NoFlag | NoPython, parse: parseCondition,
+}, {
+	Name: "allow-failure", Type: Switch, Group: Dependencies, Example: "true", Capability: "step_rules",
+	Help:  "if the step fails, run its dependents anyway, and do not fail the workflow",
+	Field: Field{"AllowFailure", Public}, Use: NoFlag | NoPython,
+}, {
+	Name: "finally", Type: Switch, Group: Dependencies, Example: "true", Capability: "step_rules",
+	Help:  "run the step after all other steps, even if the workflow fails, is cancelled or times out",
+	Field: Field{"Finally", Public}, Use: NoFlag | NoPython,
+}, {
 	Name: "cpus", Type: Number, Group: Resources, Example: "10", Default: "1",
 	Help: "reserve `N` of the worker's slots",
 	Use:  Resizes, parse: parseResource,
@@ -154,7 +166,7 @@ var Table = []Option{{
 }, {
 	Name: "timeout", Type: Duration, Group: Timing, Example: "1h", Default: "none",
 	Help:  "stop an attempt that runs longer than `D`",
-	Field: Field{"Timeout", Public | Unsealed}, Use: Resizes,
+	Field: Field{"Timeout", Public | Unsealed}, Use: TopLevel | Resizes,
 }, {
 	Name: "signal", Type: Text, Group: Timing, Example: "USR1@90", Capability: "signals",
 	Help:  "send a signal before the time limit, so that the command can save a checkpoint; `SIG@D` is a value such as USR1@90 or USR1@5m; the prefix group: signals the whole process group",
@@ -218,7 +230,7 @@ var Table = []Option{{
 }, {
 	Name: "jobs", Type: Number, Group: Arrays, Example: "8",
 	Help: "run at most `N` elements concurrently",
-	Use:  Custom | NoFlag, Python: "max_running", Requires: []string{"array", "each"},
+	Use:  Custom | NoFlag, Python: "max_running", Requires: []string{"array", "each", "each-from"},
 }, {
 	Name: "max-fails", Type: Number, Group: Arrays, Example: "4", Default: "never",
 	Help: "cancel the remaining elements after `N` have failed",

@@ -17,13 +17,13 @@ type FinishedStep struct {
 	Last   task.Attempt // needed only if the status is not "done"
 }
 
-// Unneeded returns the steps that were skipped although nothing went wrong. Such a step handles the
-// failure of a task that succeeded, or depends on another such step. The steps must be sorted oldest
-// first. The succeeded function reports whether a task's own status is "done".
+// Unneeded returns the steps that were skipped although nothing went wrong. Such a step has a false
+// condition, handles the failure of a task that succeeded, or depends on another such step. The steps must be
+// sorted oldest first. The succeeded function reports whether a task's own status is "done" or an allowed failure.
 func Unneeded(steps []FinishedStep, succeeded func(task.ID) bool) map[task.ID]bool {
 	unneeded := make(map[task.ID]bool)
 	for _, s := range steps {
-		if cause := s.Last.SkippedFor; s.Status == task.StatusSkipped && cause != "" && (unneeded[cause] || succeeded(cause)) {
+		if cause := s.Last.SkippedFor; s.Status == task.StatusSkipped && cause != "" && (cause == s.ID || unneeded[cause] || succeeded(cause)) {
 			unneeded[s.ID] = true
 		}
 	}

@@ -16,6 +16,10 @@ func clearUnsealed(s *task.Spec) {
 	s.Singleton = false
 	s.Requires = nil
 	s.Debounce = nil
+	s.WorkflowTimeout = 0
+	s.EachJobs = 0
+	s.EachMaxFails = 0
+	s.IfMet = false
 	s.Seal = ""
 	s.Edited = nil
 	s.ScheduledAt = time.Time{}

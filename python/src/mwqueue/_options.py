@@ -92,12 +92,14 @@ class CommandOptions(Options, total=False):
 class WorkflowOptions(TypedDict, total=False):
     """The options of a whole workflow."""
 
+    secrets: Mapping[str, str]
     labels: Mapping[str, str]
     key: str | None
     unique: str | None
     debounce: Duration
     max_delay: Duration
     successor: bool
+    timeout: Duration
     webhook: str
 
 

@@ -94,7 +94,7 @@ func (c *Group) Expect(ref ops.Ref) {
 func (c *Group) Attach(ctx context.Context, ref ops.Ref, spec task.Spec, label string, before ...<-chan struct{}) (ended <-chan struct{}) {
 	// Shorten the label to save memory: commands can be long, and a group can have many tasks.
 	label = console.Abbreviate(label, 60)
-	spec = task.Spec{Shell: console.Abbreviate(spec.Shell, 60), Dir: spec.Dir, Handler: spec.Handler, Array: spec.Array, Inputs: spec.Inputs}
+	spec = task.Spec{Shell: console.Abbreviate(spec.Shell, 60), Dir: spec.Dir, Handler: spec.Handler, Array: spec.Array, Inputs: spec.Inputs, AllowFailure: spec.AllowFailure}
 	c.progress.begin(ref.ID, spec.Array != nil)
 	c.hint.Do(func() {
 		go HintPendingReason(ctx, c.client, ref.ID) // Exits when ctx is cancelled.
@@ -131,6 +131,8 @@ func (c *Group) Attach(ctx context.Context, ref ops.Ref, spec task.Spec, label s
 		case err != nil:
 			console.Notef("%s", cmdline.ErrorText(err))
 			c.code = max(c.code, cmdline.ExitCode(err))
+		case spec.Tolerates(r.Status):
+			console.Notef("%s: %s (allowed failure)", failureText(r), label)
 		case r.ExitCode() != 0:
 			console.Notef("%s: %s", failureText(r), label)
 			switch {
@@ -220,6 +222,10 @@ func (c *Group) Wait(ctx context.Context) int {
 	}
 	if c.Workflow.ID != "" && ctx.Err() == nil {
 		r, err := c.client.Wait(ctx, c.Workflow)
+		if r.Status == task.StatusExpired { // The timeout explains why steps were cancelled.
+			console.Notef("%s", failureText(r))
+			return r.ExitCode()
+		}
 		if c.skipped = r.Status != task.StatusDone; c.skipped && c.code == 0 && ctx.Err() == nil {
 			console.Notef("%s", cmp.Or(errorText(err), failureText(r)))
 		}

@@ -40,6 +40,7 @@ func readFanOutStep(c *cli.Context, name string, spec *task.Spec) error {
 		return err
 	}
 	in.Values["each-from"] = []string{}
+	option.LimitFanOut(in, spec)
 	asArray := *spec
 	asArray.Array = &task.Array{Count: 1}
 	if err := cmp.Or(option.CheckArray(in), asArray.Validate()); err != nil {

@@ -61,7 +61,7 @@ func printFile(c *cli.Context, format taskfile.Format, file *taskfile.File) erro
 // resolved returns the task as a self-contained workflow file entry. Values that depend on the
 // environment, the working directory or the current time are written out explicitly.
 func (t fileTask) resolved(format taskfile.Format, name string) taskfile.Task {
-	r := taskfile.Task{Name: name, Shell: t.typed.Shell, Argv: t.typed.Argv, Payload: t.typed.Payload}
+	r := taskfile.Task{Name: name, Shell: t.typed.Shell, Argv: t.typed.Argv, Payload: t.typed.Payload, IsScript: t.IsScript}
 	for _, v := range flagValues(t.flags, format) {
 		if v.Field == "signal" && t.typed.Signal == nil { // a script's signal without a time limit
 			continue

@@ -92,7 +92,7 @@ func submitFile(c *cli.Context) error {
 	switch {
 	case c.Bool("detach"):
 		return detachAll(c, plan, ref)
-	case len(plan) == 1 && plan[0].Spec.Array == nil && !plan[0].Spec.AwaitsItems():
+	case len(plan) == 1 && plan[0].Spec.Array == nil && !plan[0].Spec.AwaitsItems() && !slices.Contains(w.spec.Requires, workflow.RulesCapability):
 		canceller := &foreground.Canceller{Client: client, Task: ref.Steps[0], Joined: ref.Steps[0].Joined && plan[0].Spec.Unique}
 		return attachSubmitted(c.Context, signals, canceller, plan[0].Spec, false)
 	}
@@ -225,7 +225,12 @@ func parseTask(c *cli.Context, t taskfile.Task, cache flagCache) (fileTask, erro
 		ft.spec.Key, ft.spec.Unique, ft.spec.KeyFor = "", false, 0
 	}
 	ft.typed = ft.spec
-	if slices.ContainsFunc(t.After, func(l taskfile.Link) bool { return l.Field == "each-from" }) {
+	fansOut := slices.ContainsFunc(t.After, func(l taskfile.Link) bool { return l.Field == "each-from" })
+	use := option.ScriptUse{IsScript: t.IsScript, HasItems: fansOut || isFanOut(ft.flags), HasNumbers: ft.flags.IsSet("array")}
+	if err := option.ApplyScript(&ft.spec, use); err != nil {
+		return ft, cmdline.AsUsage(c, err)
+	}
+	if fansOut {
 		err = readFanOutStep(ft.flags, t.Name, &ft.spec)
 	} else {
 		ft.elements, err = readArray(ft.flags, &ft.spec)
@@ -316,8 +321,13 @@ func attachAll(c *cli.Context, client ops.Queue, plan []task.Step, w ops.Workflo
 		all.Tag, all.FetchDir = c.Bool("tag"), c.String("fetch")
 	}
 	refs := w.Steps
+	hasFinally := slices.ContainsFunc(plan, func(s task.Step) bool { return s.Spec.Finally })
 	for i, ref := range refs {
-		if !ref.Joined || !plan[i].Spec.Unique { // If --unique matched an existing task, a signal must not cancel that task.
+		switch {
+		case ref.Joined && plan[i].Spec.Unique: // If --unique matched an existing task, a signal must not cancel that task.
+		case hasFinally: // The master chooses the steps to cancel.
+			all.Expect(w.Ref)
+		default:
 			all.Expect(ref)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/condition"
 	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/task"
@@ -70,7 +71,7 @@ func readWorkflow(c *cli.Context) (*workflowFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.Context = context.WithValue(c.Context, paramsKey{}, params)
+	c.Context = context.WithValue(c.Context, paramsKey{}, sharedVariables(c, w.file, params))
 	plan, cache := make([]task.Step, len(w.file.Tasks)), make(flagCache)
 	for i, t := range w.file.Tasks {
 		parsed, err := parseTask(c, t, cache)
@@ -83,7 +84,10 @@ func readWorkflow(c *cli.Context) (*workflowFile, error) {
 	if err := w.readOptions(c, format); err != nil {
 		return nil, err
 	}
-	if err := w.spec.Validate(); err != nil {
+	if err = w.spec.Validate(); err == nil {
+		err = condition.CheckPlan(w.spec.Workflow)
+	}
+	if err != nil {
 		return nil, cmdline.Usagef(c, "%s: %s", w.name, strings.ReplaceAll(err.Error(), "task: spec: ", ""))
 	}
 	return w, nil
@@ -98,7 +102,7 @@ func (w *workflowFile) readOptions(c *cli.Context, format taskfile.Format) (err 
 		switch i := slices.IndexFunc(values, func(flag taskfile.Value) bool { return flag.Field == v.Field }); {
 		case i < 0:
 			values = append(values, v)
-		case v.Field == "label": // The last value of each label applies.
+		case v.Field == "label" || v.Field == "secret": // The last value of each name applies.
 			values[i].Texts = slices.Concat(v.Texts, values[i].Texts)
 		}
 	}
@@ -130,17 +134,32 @@ func (w *workflowFile) readOptions(c *cli.Context, format taskfile.Format) (err 
 			}
 		}
 	}
-	w.spec = workflow.PrepareHooks(w.spec)
+	if w.spec, err = workflow.Prepare(w.spec); err != nil {
+		return cmdline.Usagef(c, "%s: %v", w.name, err)
+	}
 	return nil
 }
 
-// paramsKey is the context key for the parameters of the workflow that is being parsed.
+// sharedVariables returns the variables that every step receives: the parameters, and the workflow's secrets
+// without their values.
+func sharedVariables(c *cli.Context, file *taskfile.File, params map[string]string) map[string]string {
+	all := make(map[string]string)
+	secrets, _ := taskfile.Task{Values: file.Values}.Value("secret")
+	for _, pair := range slices.Concat(secrets.Texts, c.StringSlice("secret")) {
+		variable, _, _ := strings.Cut(pair, "=")
+		all[variable] = ""
+	}
+	maps.Copy(all, params)
+	return all
+}
+
+// paramsKey is the context key for the [sharedVariables] of the workflow that is being parsed.
 type paramsKey struct{}
 
 // inWorkflowFile reports whether the flags come from a workflow file.
 func inWorkflowFile(c *cli.Context) bool { return c.Context.Value(paramsKey{}) != nil }
 
-// isParam reports whether a workflow parameter provides the environment variable.
+// isParam reports whether the whole workflow provides the environment variable.
 func isParam(c *cli.Context, name string) bool {
 	params, _ := c.Context.Value(paramsKey{}).(map[string]string)
 	_, ok := params[name]

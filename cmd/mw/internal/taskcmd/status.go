@@ -238,6 +238,7 @@ func printStatus(w io.Writer, t ops.Details, env bool) error {
 	field("labels", console.FormatPairs(t.Spec.Labels))
 	field("parent", console.Abbreviate(string(t.Spec.Parent), 70))
 	field("step", stepText(t.Spec))
+	field("if", console.Abbreviate(t.Spec.If, 400))
 	field("schedule", t.Spec.Schedule)
 	field("scheduled", timestampText(t.Spec.ScheduledAt))
 	field("queue", t.Spec.Queue)

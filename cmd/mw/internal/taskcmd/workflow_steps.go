@@ -98,6 +98,8 @@ func resumeHint(workflow task.ID) string {
 func stepDetails(s ops.Step) string {
 	var parts []string
 	switch t := s.Task; {
+	case t.Last.SkippedFor != "" && t.Last.SkippedFor == t.ID:
+		parts = append(parts, "its condition is false")
 	case t.Last.SkippedFor != "" && t.Elements != nil:
 		parts = append(parts, view.ElementsText(t)+" because of "+t.Last.SkippedFor.Short())
 	case t.Last.SkippedFor != "":
@@ -108,6 +110,9 @@ func stepDetails(s ops.Step) string {
 		parts = append(parts, console.Abbreviate(t.Last.Error+t.Last.Warning, 80))
 	case t.Exit != nil && *t.Exit != 0:
 		parts = append(parts, "exit code "+view.ExitText(t.Exit))
+	}
+	if s.Task.Spec.AllowFailure && s.Task.Group == ops.GroupFailed {
+		parts = append(parts, "allowed failure")
 	}
 	if s.Reused {
 		parts = append(parts, "reused")

@@ -1,0 +1,129 @@
+package master
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/data/dependency"
+	"github.com/mwqueue/mw/internal/policy/condition"
+	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/syntax/jsonfields"
+	"github.com/mwqueue/mw/master/board"
+	"github.com/mwqueue/mw/task"
+)
+
+// An unknownFactError reports that an input of a condition will never be available.
+type unknownFactError struct{ error }
+
+// decide evaluates the condition of a task whose dependencies are met. It records a true condition in the
+// spec, so that the task's attempts and later masters do not evaluate it again.
+func (j jobRunner) decide(ctx context.Context, id task.ID, spec task.Spec, stored coordinator.Got) (board.JobResult, error) {
+	fail := func(why error) (board.JobResult, error) {
+		return ending(task.StatusFailed, "cannot evaluate its condition: %v", why), nil
+	}
+	c, err := condition.Compile(spec.If)
+	if err != nil {
+		return fail(err)
+	}
+	facts, err := j.readFacts(ctx, c, spec)
+	if _, isUnknown := errors.AsType[unknownFactError](err); isUnknown || dependency.IsPermanent(err) {
+		return fail(err)
+	} else if err != nil {
+		return board.JobResult{}, err
+	}
+	if spec.IfMet, err = c.Evaluate(facts); err != nil {
+		return fail(err)
+	}
+	if !spec.IfMet {
+		return skipping(id, "its condition is false"), nil
+	}
+	data := jsonfields.KeepUnknown[task.Spec](stored.Bytes, spec.Encode())
+	if err = j.term.Write(ctx, coordinator.SetOp(task.Path(id), data, stored.Stat.Version)); isDefinite(err) {
+		return fail(err)
+	}
+	return board.JobResult{}, err
+}
+
+// skipping returns the result that skips a job's task because of the given task.
+func skipping(because task.ID, why string) board.JobResult {
+	result := ending(task.StatusSkipped, "%s", why)
+	result.Attempt.SkippedFor = because
+	return result
+}
+
+// readFacts reads the inputs of a task's condition. A step has its parameters in its environment.
+func (j jobRunner) readFacts(ctx context.Context, c *condition.Condition, spec task.Spec) (condition.Facts, error) {
+	facts := condition.Facts{Params: spec.Env, Steps: make(map[string]condition.Step)}
+	for _, a := range spec.After { // The workflow's own steps come last, so their names override others.
+		if a.Each == task.EachElement {
+			continue
+		}
+		f, err := j.readOutcome(ctx, a.Task)
+		if err != nil {
+			return facts, err
+		}
+		if f.Status == "" {
+			return facts, unknownFactError{fmt.Errorf("its dependency %s has been deleted", a.Task)}
+		}
+		before, _ := f.Known()
+		name, step := cmp.Or(before.Step, before.Name), condition.Step{State: condition.StateOf(f.Status)}
+		if slices.Contains(c.Results, name) {
+			if step.Result, err = j.resultText(ctx, f); err != nil {
+				return facts, fmt.Errorf("the result of %.60s: %w", name, err)
+			}
+		}
+		if facts.Steps[name] = step; !slices.Contains(facts.States, step.State) {
+			facts.States = append(facts.States, step.State)
+		}
+	}
+	slices.Sort(facts.States)
+	return facts, nil
+}
+
+// readOutcome is like readFinished, but returns the retry that has succeeded in the task's place, if any.
+func (j jobRunner) readOutcome(ctx context.Context, id task.ID) (task.Finished, error) {
+	f, err := j.readFinished(ctx, id)
+	if err != nil || f.Status == task.StatusDone || f.Status == "" {
+		return f, err
+	}
+	switch o, err := j.retries.Outcome(ctx, j.s, id, lookup.Everything); {
+	case err == nil && o.Succeeded():
+		f, err = j.readFinished(ctx, o.Decider)
+		f.Status = task.StatusDone
+		return f, err
+	case err != nil && !errors.Is(err, lookup.ErrNoTask):
+		return f, err
+	}
+	return f, nil
+}
+
+// resultText returns a task's result without surrounding white space.
+func (j jobRunner) resultText(ctx context.Context, f task.Finished) (string, error) {
+	var problem string
+	switch a := f.Last; {
+	case len(a.Elements) > 0:
+		problem = "an array has no single result"
+	case a.ResultMasked:
+		problem = attempts.MaskedResultWarning
+	case a.ResultBytes > task.MaxResult:
+		problem = fmt.Sprintf("it has more than %d KiB; decide in an earlier step", task.MaxResult>>10)
+	case a.ResultBytes > 0 && a.Artifacts.Result == "", f.Status == task.StatusDone && a.Outcome == "":
+		problem = "it is no longer stored; run that step again"
+	default:
+		result, err := j.loadResult(ctx, a)
+		return strings.TrimSpace(string(result)), err
+	}
+	return "", unknownFactError{errors.New(problem)}
+}
+
+// allowsFailure reports whether a task in /tasks or the history has [task.Spec].AllowFailure.
+func (r reader) allowsFailure(ctx context.Context, id task.ID) (bool, error) {
+	spec, err := dependency.Reader{Tasks: r.s}.ReadSpec(ctx, id)
+	return spec.AllowFailure, unlessGone(err)
+}

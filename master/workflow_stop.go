@@ -1,0 +1,92 @@
+package master
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/master/board"
+	"github.com/mwqueue/mw/task"
+)
+
+// supervise is like examineSteps, and also applies the workflow's timeout and its finally steps. The ready
+// parameter is the time at which the steps existed and the workflow's start time had come.
+func (j jobRunner) supervise(ctx context.Context, job board.Job, spec task.Spec, m workflow.Manifest, ready time.Time) (board.JobResult, error) {
+	result, err := j.examineSteps(ctx, job, m)
+	if err != nil || job.Stop == "" && spec.WorkflowTimeout == 0 {
+		return result, err
+	}
+	start, err := j.startTime(ctx, spec, ready)
+	if err != nil {
+		return result, err
+	}
+	if job.Stop != "" && !job.Started && (start.IsZero() || start.After(job.Now)) {
+		return result, nil // The workflow has not started, so there is nothing to clean up.
+	}
+	if limit := time.Duration(spec.WorkflowTimeout); limit > 0 {
+		if start.IsZero() { // A dependency has been deleted.
+			start = job.Now
+		}
+		result.Deadline = start.Add(limit)
+		// An earlier master may have cancelled the steps at the deadline.
+		wasStopped := result.Status == task.StatusExpired || result.Status == task.StatusCancelled && job.Stop == ""
+		if wasStopped && !job.Now.Before(result.Deadline) {
+			result.Status, result.Attempt.Outcome = task.StatusExpired, task.OutcomeExpired
+			result.Attempt.Error = fmt.Sprintf("the workflow exceeded its timeout of %v", limit)
+		}
+	}
+	if job.Stop != "" {
+		err = j.spareFinally(ctx, &result)
+	}
+	return result, err
+}
+
+// startTime returns when a workflow was ready and its dependencies were met, or the zero time if they are not
+// met. Every master derives the same time.
+func (j jobRunner) startTime(ctx context.Context, spec task.Spec, start time.Time) (time.Time, error) {
+	for _, a := range spec.Before() {
+		f, err := j.readFinished(ctx, a.Task)
+		before, _ := f.Known()
+		isMet := a.If.MetBy(f.Status) || before.Tolerates(f.Status)
+		if err == nil && !isMet {
+			f, err = j.readOutcome(ctx, a.Task)
+			isMet = a.If.MetBy(f.Status)
+		}
+		if isUnfinished := f.ID != "" && f.Status == ""; err != nil || isUnfinished || !isMet {
+			return time.Time{}, err
+		}
+		start = laterOf(start, f.Ended)
+	}
+	return start, nil
+}
+
+func laterOf(a, b time.Time) time.Time { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }
+
+// spareFinally exempts the unfinished finally steps from a workflow's cancellation. The workflow waits for its
+// other steps first.
+func (j jobRunner) spareFinally(ctx context.Context, result *board.JobResult) error {
+	var others bulk.Set
+	for some := range slices.Chunk(slices.Collect(result.Unfinished.All()), readBatch) {
+		paths := make([]string, len(some))
+		for i, n := range some {
+			paths[i] = task.Path(task.Seq(n).TaskID())
+		}
+		for i, got := range j.s.GetEach(ctx, paths) {
+			if err := unlessGone(got.Err); err != nil {
+				return err
+			}
+			if spec, _ := task.ParseSpec(got.Bytes); spec.Finally {
+				result.Finally.Add(some[i])
+			} else {
+				others.Add(some[i])
+			}
+		}
+	}
+	if len(others) > 0 {
+		result.Unfinished = others
+	}
+	return nil
+}

@@ -1,0 +1,40 @@
+package task
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// maxCondition is the maximum length of [Spec].If, in bytes.
+const maxCondition = 2 << 10
+
+// AwaitsCondition reports whether the master has yet to find the task's condition true.
+func (s Spec) AwaitsCondition() bool { return s.If != "" && !s.IfMet }
+
+// Tolerates reports whether a final state of the task is an allowed failure; see [Spec].AllowFailure.
+func (s Spec) Tolerates(status Status) bool { return s.AllowFailure && status.IsFailure() }
+
+// usesStepRules reports whether the spec or its plan requires the capability step_rules.
+func (s *Spec) usesStepRules() bool {
+	if s.Workflow != nil && slices.ContainsFunc(s.Workflow.Plan, func(step Step) bool { return step.Spec.usesStepRules() }) {
+		return true
+	}
+	return s.If != "" || s.AllowFailure || s.Finally || s.EachJobs != 0 || s.EachMaxFails != 0 || s.WorkflowTimeout != 0
+}
+
+func (s *Spec) validateStepRules() error {
+	switch isRunnable := s.Workflow == nil && s.Control == ""; {
+	case len(s.If) > maxCondition:
+		return fmt.Errorf("task: spec: if has %d bytes, but at most %d are allowed: decide in an earlier step", len(s.If), maxCondition)
+	case !isRunnable && (s.If != "" || s.AllowFailure || s.Finally):
+		return errors.New("task: spec: if, allow_failure and finally are only allowed for commands and handlers")
+	case s.EachJobs < 0 || s.EachMaxFails < 0:
+		return errors.New("task: spec: jobs and max-fails must not be negative")
+	case s.WorkflowTimeout < 0:
+		return errors.New("task: spec: workflow_timeout is negative")
+	case s.WorkflowTimeout > 0 && s.Workflow == nil:
+		return errors.New("task: spec: workflow_timeout is only allowed for workflows")
+	}
+	return nil
+}
