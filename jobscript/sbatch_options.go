@@ -144,7 +144,7 @@ var options = []option{
 	{name: "deadline", takes: requiredValue},
 	{name: "immediate", letter: 'I'},
 	{name: "priority", takes: requiredValue},
-	{name: "propagate", takes: optionalValue},
+	{name: "propagate", takes: optionalValue, harmless: true},
 	{name: "reboot"},
 	{name: "spread-job"},
 	{name: "thread-spec", takes: requiredValue},

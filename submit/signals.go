@@ -1,11 +1,12 @@
 package submit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -34,14 +35,15 @@ const (
 // number of commands that it reached. If positions is not empty, it selects elements of an array.
 // The method is for mw's own packages.
 func (c *Client) SignalCommands(ctx context.Context, id task.ID, positions []array.Range, action signals.Action) (reached int, err error) {
-	if reached, err = c.requestFromWorkers(ctx, id, positions, signals.Request{Action: action}); err != nil {
+	total, err := c.requestFromWorkers(ctx, id, positions, signals.Request{Action: action})
+	if err != nil {
 		err = fmt.Errorf("submit: %s: %w", id, err)
 	}
-	return reached, err
+	return total.Commands, err
 }
 
-// requestFromWorkers sends the action or timeout of a request to the task's workers.
-func (c *Client) requestFromWorkers(ctx context.Context, id task.ID, positions []array.Range, r signals.Request) (reached int, err error) {
+// requestFromWorkers sends a request to the task's workers, and combines their answers.
+func (c *Client) requestFromWorkers(ctx context.Context, id task.ID, positions []array.Range, r signals.Request) (total signals.Answer, err error) {
 	for try := 1; err == nil; try++ {
 		var requests map[string]signals.Request
 		if err = c.withSession(ctx, func(s *coordinator.Session) (err error) {
@@ -50,14 +52,14 @@ func (c *Client) requestFromWorkers(ctx context.Context, id task.ID, positions [
 		}); err != nil {
 			break
 		}
-		if reached, err = c.sendSignalRequests(ctx, requests); reached > 0 || err != nil {
+		if total, err = c.sendSignalRequests(ctx, requests); total.Commands > 0 || err != nil {
 			break
 		}
 		if err = signals.ErrNotRunning; len(requests) > 0 && try < signalTries {
 			err = ctxtime.Sleep(ctx, signalPause)
 		}
 	}
-	return reached, err
+	return total, err
 }
 
 // signalRequests returns one request for each worker instance that holds a selected part of the task.
@@ -84,7 +86,7 @@ func (c *Client) signalRequests(ctx context.Context, s *coordinator.Session, id 
 		}
 		if name == id && (len(positions) == 0 || len(selected) > 0) {
 			requests[instance] = signals.Request{
-				ID: uuid.NewString(), Task: string(id), Action: r.Action, Timeout: r.Timeout,
+				ID: uuid.NewString(), Task: string(id), Action: r.Action, Timeout: r.Timeout, Join: r.Join,
 				Positions: append(requests[instance].Positions, selected...),
 			}
 		}
@@ -92,14 +94,16 @@ func (c *Client) signalRequests(ctx context.Context, s *coordinator.Session, id 
 	return requests, err
 }
 
-func (c *Client) sendSignalRequests(ctx context.Context, requests map[string]signals.Request) (reached int, err error) {
-	var total atomic.Int64
+func (c *Client) sendSignalRequests(ctx context.Context, requests map[string]signals.Request) (total signals.Answer, err error) {
+	var mu sync.Mutex // protects total
 	var g errgroup.Group
 	g.SetLimit(readsInFlight)
 	for instance, r := range requests {
 		g.Go(func() error {
 			answer, err := c.askWorkerToSignal(ctx, instance, r)
-			total.Add(int64(answer.Commands))
+			mu.Lock()
+			defer mu.Unlock()
+			total.Commands, total.Agent = total.Commands+answer.Commands, cmp.Or(total.Agent, answer.Agent)
 			if err == nil && answer.Error != "" {
 				err = fmt.Errorf("%w: %.200s", signals.ErrRefused, answer.Error)
 			}
@@ -107,7 +111,7 @@ func (c *Client) sendSignalRequests(ctx context.Context, requests map[string]sig
 		})
 	}
 	err = g.Wait()
-	return int(total.Load()), err
+	return total, err
 }
 
 // askWorkerToSignal stores a request, waits for the worker's answer and removes the request.
@@ -166,6 +170,10 @@ func checkWorkerSignals(ctx context.Context, s *coordinator.Session, instance st
 	}
 	if err == nil && r.Timeout != nil && !slices.Contains(task.ParseRegistration(data).Knows, placement.ToleranceCapability) {
 		return fmt.Errorf("%w: the worker %s cannot extend time limits; it is an older version or a remote worker", signals.ErrRefused, instance)
+	}
+	// Joins and tolerances have the same minimum version.
+	if err == nil && r.Join != nil && !slices.Contains(task.ParseRegistration(data).Knows, placement.ToleranceCapability) {
+		return fmt.Errorf("%w: the worker %s accepts no steps from outside a job; it is an older version or a remote worker", signals.ErrRefused, instance)
 	}
 	if err == nil && !slices.Contains(task.ParseRegistration(data).Knows, signals.Capability) {
 		return fmt.Errorf("%w: the worker %s does not support signals; it is an older version or a remote worker", signals.ErrRefused, instance)

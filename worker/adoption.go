@@ -39,6 +39,7 @@ type adoption struct {
 	launch
 	savedAt     time.Time
 	askedToExit bool
+	guests      []*guard.Command
 	endOutput   func()        // see output.Store.Begin
 	waiting     chan struct{} // closed when the command is in the commandTable
 }
@@ -67,6 +68,11 @@ func (w *Worker) adopt(s *savedWorker) error {
 		a, err := i.restoreAttempt(saved)
 		if err == nil {
 			a.adopted.savedAt = s.At
+			for _, number := range saved.Guests {
+				if cmd := commands[number]; cmd != nil {
+					a.adopted.guests = append(a.adopted.guests, cmd)
+				}
+			}
 			err = w.restoreLaunch(a, saved, commands[saved.Command])
 		}
 		if err != nil {
@@ -118,7 +124,7 @@ func (w *Worker) restoreLaunch(a *attempt, s *savedAttempt, cmd *guard.Command) 
 	l := &a.adopted.launch
 	*l = launch{
 		cmd: cmd, began: s.Began, path: s.Path, dir: s.Dir, stdin: s.Stdin, group: s.Cgroup,
-		scratch: s.Scratch.restore(a.runAs()), jobFiles: s.JobFiles.restore(a.runAs()),
+		scratch: s.Scratch.restore(a.runAs()), jobFiles: s.JobFiles.restore(a.runAs()), jobEnv: s.JobEnv,
 	}
 	if len(s.Inputs) > 0 && l.scratch != nil && l.scratch.isInPlace() {
 		if root, err := os.OpenRoot(s.Dir); err == nil { // The command may have removed its directory.

@@ -13,11 +13,13 @@ import (
 
 	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/syntax/hostlist"
+	"github.com/mwqueue/mw/internal/sys/ulimit"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/worker/guard"
 )
 
 // jobCommands lists the names under which the commands of a job can call mw's executable.
-var jobCommands = []string{"srun", "scontrol", "sbatch", "squeue", "sacct", "scancel", "sinfo"}
+var jobCommands = []string{"srun", "scontrol", "sbatch", "salloc", "squeue", "sacct", "scancel", "sinfo"}
 
 // prepareJob equips an attempt whose spec has nodes to run steps; see package step. It returns a copy
 // of the attempt with the command, variables and PATH to use, and the directory of the job's files.
@@ -57,6 +59,21 @@ func (w *Worker) prepareJob(original *attempt, dir string) (a *attempt, files *s
 		return nil, nil, err
 	}
 	return a, files, nil
+}
+
+// applySubmitterLimits gives a job's command the umask and the resource limits with which the job was submitted.
+func (w *Worker) applySubmitterLimits(a *attempt, req *guard.Request) {
+	limits := ulimit.Limits(a.spec.Env[ulimit.Variable])
+	if limits == "" || a.spec.Image != "" {
+		return
+	}
+	req.Env = slices.DeleteFunc(req.Env, func(entry string) bool { return strings.HasPrefix(entry, ulimit.Variable+"=") })
+	path, argv := limits.Wrap(req.Path, req.Argv)
+	if err := a.runAs().Do(func() error { return checkExecutable(a.runAs(), path) }); err != nil {
+		w.cfg.Log.Warn().Str("task", string(a.task)).Err(err).Msg("job keeps the worker's ulimits, because its account cannot execute mw")
+		return
+	}
+	req.Path, req.Argv = path, argv
 }
 
 // interactiveCommand returns the command line that the agent of an interactive task runs.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/launch/container"
+	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/policy/parent"
 	"github.com/mwqueue/mw/internal/sys/handover"
 	"github.com/mwqueue/mw/task"
@@ -59,6 +60,8 @@ type savedAttempt struct {
 	Parent   parent.State
 
 	Command                    uint64
+	Guests                     []uint64
+	JobEnv                     step.Strings
 	AskedToExit                bool
 	Path, Dir, Stdin           string
 	AfterDir, EndedOutput      string
@@ -125,7 +128,10 @@ func (c *runningCommand) save(h *handover.Handover) (s savedAttempt, ok bool) {
 		GPUs: c.gpus.IDs, Account: c.runAs(), Secrets: make(map[string][]byte),
 		Command: l.cmd.Number(), AskedToExit: c.askedToExit.Load(), Path: l.path, Dir: l.dir, Stdin: l.stdin,
 		AfterDir: c.afterDir, EndedOutput: c.endedOutput, Cgroup: l.group,
-		Scratch: l.scratch.save(), Results: c.results.save(), JobFiles: l.jobFiles.save(),
+		Scratch: l.scratch.save(), Results: c.results.save(), JobFiles: l.jobFiles.save(), JobEnv: l.jobEnv,
+	}
+	for _, cmd := range c.guests.all() {
+		s.Guests = append(s.Guests, cmd.Number())
 	}
 	for name, value := range c.secrets {
 		s.Secrets[name] = []byte(value) // A value need not be UTF-8.

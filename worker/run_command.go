@@ -97,6 +97,10 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 		}
 	}
 	l.began, l.path = time.Now(), req.Path
+	if l.jobFiles != nil {
+		w.applySubmitterLimits(a, &req)
+		l.jobEnv = req.Env
+	}
 	if l.cmd, err = w.launcher.Start(ctx, req); err != nil {
 		return launchFailure(context.Cause(ctx), err)
 	}
@@ -111,6 +115,7 @@ type launch struct {
 
 	// These fields are zero if the command does not need them.
 	scratch, jobFiles *scratch
+	jobEnv            []string // for guest agents
 	inputs            *placedInputs
 	socket            *progress.Socket
 	stdin             string

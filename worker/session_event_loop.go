@@ -162,7 +162,7 @@ func (w *Worker) serve(ctx context.Context, drain <-chan struct{}, s *coordinato
 	wg.Go(func() { i.watchRemovals(live) })
 	wg.Go(func() { i.watchClusterSize(live) })
 	wg.Go(func() {
-		(&signalServer{s: s, instance: i.name, commands: &w.commands, log: i.log}).run(live, i.signalsPending)
+		(&signalServer{s: s, instance: i.name, lease: i.number, w: w, log: i.log}).run(live, i.signalsPending)
 	})
 	w.blobs.session.Store(s)
 	w.current.set(s)

@@ -43,6 +43,7 @@ type runningCommand struct {
 	launch   *launch         // nil for a Go handler
 	ctx      context.Context // ends when the command must stop
 	stop     context.CancelCauseFunc
+	guests   guestSet
 	requeued bool // guarded by commandTable.mu
 
 	askedToExit atomic.Bool               // see commandEnd
@@ -70,7 +71,9 @@ func (t *commandTable) killSurvivor(a *assignment) {
 	}
 	for _, c := range t.all() {
 		if c.assignment == a {
-			c.launch.cmd.Kill()
+			for _, cmd := range append(c.guests.all(), c.launch.cmd) {
+				cmd.Kill()
+			}
 		}
 	}
 }
@@ -88,6 +91,9 @@ func (t *commandTable) wait(ctx context.Context, a *attempt, l *launch, grace ti
 	if a.adopted != nil {
 		since = a.adopted.savedAt
 		c.askedToExit.Store(a.adopted.askedToExit)
+		for _, cmd := range a.adopted.guests {
+			c.guests.watch(ctx, cmd, grace)
+		}
 		close(a.adopted.waiting)
 	}
 	if !a.isShare {
@@ -99,6 +105,8 @@ func (t *commandTable) wait(ctx context.Context, a *attempt, l *launch, grace ti
 	if cause == nil && (end.Revoked && a.assigned.LostAfter > 0 || c.isWarned()) {
 		cause = errDisconnected
 	}
+	stop(nil)
+	end.Usage = sumUsage(end.Usage, c.guests.close())
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.running, c)
@@ -206,6 +214,11 @@ func (c *runningCommand) signal(name, to string) (sent bool, err error) {
 		receivers = proctree.GroupReceivers(pid, number)
 	case signals.Steps:
 		receivers = proctree.Outermost(pid, "srun")
+		for _, guest := range c.guests.all() {
+			if agent := guest.PID(); agent != 0 {
+				receivers = append(receivers, proctree.Outermost(agent, "srun")...)
+			}
+		}
 	default:
 		receivers = proctree.MainReceivers(pid, number)
 	}
@@ -225,7 +238,8 @@ func (c *runningCommand) signal(name, to string) (sent bool, err error) {
 type signalServer struct {
 	s        *coordinator.Session
 	instance string
-	commands *commandTable
+	lease    uint64
+	w        *Worker
 	log      zerolog.Logger
 
 	answers map[string]timedAnswer // by request ID, so that no request is applied twice
@@ -268,8 +282,11 @@ func (v *signalServer) answer(ctx context.Context) error {
 		if r.Answer != nil && time.Since(answer.at) > answerRetention {
 			continue
 		}
-		if !applied {
-			answer = timedAnswer{v.commands.apply(v.instance, r), time.Now()}
+		if !applied && r.Join != nil {
+			answer = timedAnswer{v.w.join(ctx, v.s, v.instance, v.lease, r), time.Now()}
+			v.log.Info().Str("task", r.Task).Int("commands", answer.Commands).Msg("step request applied")
+		} else if !applied {
+			answer = timedAnswer{v.w.commands.apply(v.instance, r), time.Now()}
 			v.log.Info().Str("task", r.Task).Str("signal", r.Signal).Bool("requeue", r.Requeue).Int("commands", answer.Commands).Msg("signal request applied")
 		}
 		answers[r.ID], r.Answer = answer, &answer.Answer

@@ -2,6 +2,7 @@ package api
 
 import (
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/record/signals"
 	"github.com/mwqueue/mw/internal/security/auth"
 )
 
@@ -15,4 +16,16 @@ var SignalTask = Call[SignalQuery, Count]{
 type SignalQuery struct {
 	TaskPath
 	Body ops.SignalRequest
+}
+
+// JoinTask serves "srun --jobid". Repeating it is harmless, because an unused agent exits.
+var JoinTask = Call[JoinQuery, signals.Agent]{
+	Name: "joinTask", Method: "POST", Path: "/v1/tasks/{id}/join", Role: auth.User, Own: true, Audience: ForCLI,
+	Summary: "Start an agent that runs one step in a running Slurm job of the caller",
+}
+
+// A JoinQuery is the request of [JoinTask].
+type JoinQuery struct {
+	TaskPath
+	Body ops.JoinRequest
 }

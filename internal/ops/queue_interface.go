@@ -21,6 +21,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/record/signals"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -75,6 +76,7 @@ type Controller interface {
 	Control(ctx context.Context, action Action, targets Targets, report func(task.ID, error)) error
 	Edit(ctx context.Context, targets Targets, e task.Edit, report func(task.ID, error)) error
 	Signal(ctx context.Context, id task.ID, r SignalRequest) (reached int, err error)
+	Join(ctx context.Context, id task.ID, r JoinRequest) (signals.Agent, error)
 	RequestCancel(ctx context.Context, ref Ref) (request Ref, err error)
 	AwaitCancel(ctx context.Context, ref, request Ref) error
 	Resume(ctx context.Context, id task.ID, changes retries.Changes) ([]Rerun, error)

@@ -2,8 +2,11 @@ package ops
 
 import (
 	"context"
+	"crypto/ed25519"
+	"encoding/base64"
 	"errors"
 	"fmt"
+	"strconv"
 
 	"github.com/mwqueue/mw/internal/record/signals"
 	"github.com/mwqueue/mw/submit"
@@ -23,28 +26,57 @@ func (d Direct) Signal(ctx context.Context, id task.ID, r SignalRequest) (reache
 	if err := r.Check(); err != nil {
 		return 0, InvalidError(err.Error())
 	}
-	switch _, err := d.Handle(id).Result(ctx); {
-	case err == nil:
-		return 0, fmt.Errorf("%s: %w", id, submit.ErrFinal)
-	case !errors.Is(err, submit.ErrNotEnded):
+	positions, err := d.unfinishedPositions(ctx, id, r.Elements)
+	if err != nil {
 		return 0, err
 	}
-	var selected Selection
-	if len(r.Elements) > 0 {
-		which := make([]array.Selection, len(r.Elements))
-		for i, text := range r.Elements {
-			if which[i], err = array.ParseSelection(string(id) + "." + text); err != nil {
-				return 0, InvalidError(err.Error())
-			}
-		}
-		if selected, err = d.Select(ctx, id, which...); err != nil {
-			return 0, err
-		}
-	}
-	reached, err = d.SignalCommands(ctx, id, selected.Ranges, r.Action)
+	reached, err = d.SignalCommands(ctx, id, positions, r.Action)
 	action := "signal"
 	if r.Requeue {
 		action = "requeue"
 	}
 	return reached, d.auditTasks(ctx, err, action, r.Signal, id)
+}
+
+// A JoinRequest asks for an agent that starts one step in a running job.
+type JoinRequest struct {
+	Key     string `json:"key" doc:"The Ed25519 public key that the agent accepts, in base64url without padding."`
+	Element *int   `json:"element,omitempty" doc:"The element's number, if the job is an array."`
+}
+
+// Join starts an agent in a job of the caller. It returns the same errors as [Direct.Signal].
+func (d Direct) Join(ctx context.Context, id task.ID, r JoinRequest) (signals.Agent, error) {
+	if len(r.Key) != base64.RawURLEncoding.EncodedLen(ed25519.PublicKeySize) {
+		return signals.Agent{}, InvalidError("key must be an Ed25519 public key, in base64url without padding")
+	}
+	var elements []string
+	if r.Element != nil {
+		elements = []string{strconv.Itoa(*r.Element)}
+	}
+	positions, err := d.unfinishedPositions(ctx, id, elements)
+	if err != nil {
+		return signals.Agent{}, err
+	}
+	agent, err := d.JoinJob(ctx, id, positions, r.Key)
+	return agent, d.auditTasks(ctx, err, "srun", "", id)
+}
+
+// unfinishedPositions converts element numbers to positions. It fails if the task has finished.
+func (d Direct) unfinishedPositions(ctx context.Context, id task.ID, elements []string) (_ []array.Range, err error) {
+	switch _, err := d.Handle(id).Result(ctx); {
+	case err == nil:
+		return nil, fmt.Errorf("%s: %w", id, submit.ErrFinal)
+	case !errors.Is(err, submit.ErrNotEnded):
+		return nil, err
+	case len(elements) == 0:
+		return nil, nil
+	}
+	which := make([]array.Selection, len(elements))
+	for i, text := range elements {
+		if which[i], err = array.ParseSelection(string(id) + "." + text); err != nil {
+			return nil, InvalidError(err.Error())
+		}
+	}
+	selected, err := d.Select(ctx, id, which...)
+	return selected.Ranges, err
 }

@@ -219,7 +219,7 @@ var (
 // Exported returns the entries of the submitter's environment that the job receives, followed by the
 // entries that --export sets.
 func (s *Submission) Exported(environ []string) (entries []string) {
-	inJob := slices.ContainsFunc(environ, func(entry string) bool { return strings.HasPrefix(entry, "SLURM_JOB_ID=") })
+	inJob := isInJob(environ)
 	for _, entry := range environ {
 		name, _, _ := strings.Cut(entry, "=")
 		isLocal := localVariable().MatchString(name) && !credentialVariable().MatchString(name) || inJob && jobVariable().MatchString(name)

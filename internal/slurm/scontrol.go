@@ -120,7 +120,9 @@ func (c Cluster) ShowNodes(names []string, oneLine bool) string {
 func ShowConfig(now time.Time) string {
 	text := fmt.Sprintf("Configuration data as of %s\n", timeText(now, ""))
 	for _, setting := range [][2]any{
-		{"ClusterName", ClusterName}, {"MaxArraySize", task.MaxElements}, {"MinJobAge", fmt.Sprint(MinJobAge.Seconds(), " sec")}, {"SLURM_VERSION", Version},
+		{"ClusterName", ClusterName}, {"MaxArraySize", task.MaxElements}, {"MinJobAge", fmt.Sprint(MinJobAge.Seconds(), " sec")},
+		{"SchedulerTimeSlice", "1 sec"}, // Toil derives its polling interval from this setting.
+		{"SLURM_VERSION", Version},
 	} {
 		text += fmt.Sprintf("%-23s = %v\n", setting[0], setting[1])
 	}

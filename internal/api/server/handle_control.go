@@ -28,6 +28,7 @@ func (s *Server) routeControl() {
 		reached, err := c.queue.Signal(ctx, in.ID, in.Body)
 		return api.Count{Count: reached}, err
 	})
+	handle(s, api.JoinTask, (*call).joinTask)
 	handleStream(s, api.ControlTasks, (*call).controlTasks)
 	s.routeEdit()
 	handleStream(s, api.RetryTasks, (*call).retryTasks)

@@ -54,6 +54,7 @@ var samples = map[string]sample{
 	"countRunning":         {body: `{"ids":["ID"]}`},
 	"waitTasks":            {body: `{"ids":["ID"]}`},
 	"getProgress":          {target: "running"},
+	"joinTask":             {target: "running", body: `{"key":"` + strings.Repeat("A", 43) + `"}`},
 	"signalTask":           {target: "running", body: `{"signal":"CONT"}`},
 	"cancelTask":           {target: "new held"},
 	"holdTask":             {target: "new held"},
@@ -108,7 +109,7 @@ func TestRoles(t *testing.T) {
 		"done":    f.run("alice", `{"run":"echo $A; echo $A >&2; echo $A >$MW_RESULT; echo $A >file","key":"`+canary+`",`+private+`}`),
 		"failed":  f.run("alice", `{"handler":"fail","run":"`+canary+`"}`),
 		"array":   f.run("alice", `{"run":"echo {} | tee $MW_RESULT file >&2; false","values":["`+canary+`"]}`),
-		"running": f.submit("alice", `{"run":"'`+must(os.Executable())+`' report \"0.5 $A\"; exec sleep 600",`+private+`}`),
+		"running": f.submit("alice", `{"run":"'`+must(os.Executable())+`' report \"0.5 $A\"; exec sleep 600","nodes":1,`+private+`}`),
 	}
 	var w api.SubmittedWorkflow
 	must(0, json.Unmarshal([]byte(f.send("alice", "POST /v1/workflows", `{"params":{"p":"`+canary+`"},"tasks":{"a":{"run":"echo $p",`+private+`}}}`).text), &w))

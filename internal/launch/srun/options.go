@@ -24,14 +24,14 @@ var optionTable = map[scope]string{
 	stepScope: `D,chdir= m,distribution= e,error= export= gpu-bind= h,help i,input= I,immediate? jobid= K,kill-on-bad-exit? l,label mpi= multi-prog
 		open-mode= o,output= overlap pty? Q,quiet r,relative= tres-bind= u,unbuffered usage V,version W,wait=`,
 	stepScope | jobScope: `c,cpus-per-task= x,exclude= G,gpus= gpus-per-node= gpus-per-task= gres= J,job-name= w,nodelist= N,nodes= n,ntasks=
-		ntasks-per-gpu= ntasks-per-node= tasks-per-node= O,overcommit t,time=`,
+		ntasks-per-gpu= ntasks-per-node= tasks-per-node= O,overcommit propagate? t,time=`,
 	jobScope: `A,account= b,begin= M,clusters= comment= C,constraint= cpus-per-gpu= d,dependency= exclusive? gpus-per-socket= H,hold L,licenses=
 		mail-type= mail-user= mem= mem-per-cpu= mem-per-gpu= mincpus= nice? p,partition= q,qos= reservation= signal= wckey=`,
 	refused: `bb= bbf= bcast? container= container-image= container-mounts= container-name= container-workdir= container-env= environment=
 		epilog= het-group= pack-group= prolog= task-epilog= task-prolog= test-only gid= uid= F,nodefile=`,
 	0: `accel-bind= acctg-freq= bcast-exclude= cluster-constraint= compress? contiguous S,core-spec= cores-per-socket= cpu-bind= cpu_bind= cpu-freq=
 		deadline= delay-boot= X,disable-status exact B,extra-node-info= gpu-freq= gres-flags= hint= mcs-label= mem-bind= mem_bind= msg-timeout=
-		network= k,no-kill? ntasks-per-core= ntasks-per-socket= s,oversubscribe power= prefer= E,preserve-env priority= profile= propagate?
+		network= k,no-kill? ntasks-per-core= ntasks-per-socket= s,oversubscribe power= prefer= E,preserve-env priority= profile=
 		quit-on-interrupt reboot resv-ports? send-libs? slurmd-debug= sockets-per-node= spread-job switches= thread-spec= T,threads= threads-per-core=
 		time-min= tmp= use-min-nodes v,verbose whole external-launcher`,
 }
@@ -42,8 +42,16 @@ type option struct {
 	needsValue, mayValue bool
 }
 
-func allOptions() (all []option) {
-	for scope, entries := range optionTable {
+// sallocTable lists the options of salloc(1). Those with stepScope concern salloc itself.
+var sallocTable = map[scope]string{
+	stepScope: `D,chdir= h,help I,immediate? K,kill-command? no-shell Q,quiet usage V,version`,
+	jobScope:  optionTable[stepScope|jobScope] + " " + optionTable[jobScope] + ` m,distribution= gpu-bind=`,
+	refused:   optionTable[refused],
+	0:         optionTable[0] + ` bell no-bell wait-all-nodes=`,
+}
+
+func optionsOf(table map[scope]string) (all []option) {
+	for scope, entries := range table {
 		for entry := range strings.FieldsSeq(entries) {
 			o := option{scope: scope, name: strings.TrimRight(entry, "=?"), needsValue: strings.HasSuffix(entry, "="), mayValue: strings.ContainsAny(entry, "=?")}
 			if letter, name, ok := strings.Cut(o.name, ","); ok {
@@ -71,9 +79,13 @@ func (c CommandLine) Has(name string) bool {
 }
 
 // Parse parses the arguments with the syntax of getopt_long. The first operand starts the command.
-func Parse(args []string) (c CommandLine, err error) {
+func Parse(args []string) (CommandLine, error) { return parse(optionsOf(optionTable), args) }
+
+// ParseSalloc is like [Parse] for the arguments of salloc.
+func ParseSalloc(args []string) (CommandLine, error) { return parse(optionsOf(sallocTable), args) }
+
+func parse(all []option, args []string) (c CommandLine, err error) {
 	c.Options = make(map[string]string)
-	all := allOptions()
 	for len(args) > 0 && len(args[0]) > 1 && args[0][0] == '-' {
 		if args[0] == "--" {
 			args = args[1:]

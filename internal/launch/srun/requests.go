@@ -11,6 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/syntax/hostlist"
+	"github.com/mwqueue/mw/internal/sys/ulimit"
 )
 
 // targets builds each node's request. The stdin parameter reports whether a rank receives input.
@@ -25,6 +26,13 @@ func (s *session) targets(stdin func(rank int) bool) (targets []step.Target, err
 			return nil, fmt.Errorf("--multi-prog: %w", err)
 		}
 	}
+	var limits ulimit.Limits
+	if len(s.job.Nodes) > 1 {
+		limits = ulimit.Current()
+	}
+	if limits, err = limits.Select(s.line.Options["propagate"]); err != nil {
+		return nil, err
+	}
 	env := slices.Concat(withoutPMI(exported(s.Env, s.line.Options["export"])), s.stepVariables())
 	for i, p := range s.parts {
 		node := s.job.Nodes[p.node]
@@ -34,6 +42,9 @@ func (s *session) targets(stdin func(rank int) bool) (targets []step.Target, err
 		})
 		if s.shape.claimsGPUs() {
 			t.Env = append(t.Env, "SLURM_STEP_GPUS="+joinNumbers(p.gpus), "SLURM_GPUS_ON_NODE="+strconv.Itoa(len(p.gpus)))
+		}
+		if p.node > 0 { // Ranks on this node inherit the limits.
+			t.Limits = limits
 		}
 		// Each node has its own scratch directory.
 		if below, ok := relativeTo(s.job.Dir, s.dir); ok && p.node > 0 {

@@ -60,6 +60,7 @@ type session struct {
 	dir         string // the ranks' working directory
 	hasTerminal bool
 	isAttached  bool // the only rank is an interactive task's command; see Attach
+	isGuest     bool // the only rank is srun on the job's first node; see Join
 	timedOut    atomic.Bool
 	signals     chan os.Signal
 
@@ -138,11 +139,8 @@ func (s *session) takeSignals() (release func()) {
 
 // prepare validates the command line against the job.
 func (s *session) prepare() (err error) {
-	switch id := s.line.Options["jobid"]; {
-	case len(s.job.Nodes) == 0:
+	if len(s.job.Nodes) == 0 {
 		return errors.New("steps can only be started on the job's first node")
-	case id != "" && id != s.getenv("SLURM_JOB_ID"):
-		return ErrOtherJob
 	}
 	var warning string
 	if s.shape, warning, err = newShape(s.line, s.getenv, s.job); err != nil {
@@ -159,9 +157,6 @@ func (s *session) prepare() (err error) {
 	}
 	return err
 }
-
-// ErrOtherJob reports a --jobid that is not the caller's job.
-var ErrOtherJob = errors.New("--jobid: a step can only be started by the job's own processes")
 
 // claim waits until the step's resources are free, and takes them.
 func (s *session) claim(ledger *step.Ledger) error {
@@ -279,7 +274,7 @@ func (s *session) launch(key step.PrivateKey, targets []step.Target, stdin io.Re
 			err = cmp.Or(err, e.Lost)
 			stopAfter(0)
 		case e.Exit != nil:
-			if status.add(e.Exit); e.Exit.Code != 0 && !s.isAttached {
+			if status.add(e.Exit); e.Exit.Code != 0 && !s.isAttached || e.Exit.Error != "" && s.isGuest {
 				failures += describeExit(targets[e.Target].Name, e.Rank, e.Exit)
 			}
 			if e.Exit.Code != 0 && s.isOn("kill-on-bad-exit", "SLURM_KILL_BAD_EXIT") {

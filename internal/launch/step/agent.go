@@ -53,6 +53,9 @@ func runAgent(ctx context.Context) (code int, err error) {
 	if err != nil {
 		return 0, err
 	}
+	if config := os.Getenv(guestVariable); config != "" {
+		return 0, runGuest(ctx, job, config)
+	}
 	if job.Agent == nil {
 		return 0, errors.New("the job has no agent on this node")
 	}
@@ -223,16 +226,23 @@ func withNodeVariables(launcher, node []string, bin string) []string {
 // serveTerminal runs the configured command for the first launcher. The launcher chooses only the
 // terminal and its type.
 func (a *agent) serveTerminal(ctx context.Context) (code int, err error) {
+	return a.serveOne(ctx, func(req Request) Request {
+		env := os.Environ()
+		if term := lookup(req.Env, "TERM"); term != "" {
+			env = append(env, "TERM="+term)
+		}
+		return Request{Argv: a.cfg.Command, Env: env, Ranks: []Rank{{Stdin: true}}, Terminal: req.Terminal}
+	})
+}
+
+// serveOne runs the first launcher's request, as changed by the adapt function.
+func (a *agent) serveOne(ctx context.Context, adapt func(Request) Request) (code int, err error) {
 	waiting, stopWaiting := context.WithTimeout(ctx, attachTimeout)
 	defer stopWaiting()
 	select {
 	case in := <-a.accept(waiting):
 		stopWaiting()
-		env := os.Environ()
-		if term := lookup(in.req.Env, "TERM"); term != "" {
-			env = append(env, "TERM="+term)
-		}
-		in.req = Request{Argv: a.cfg.Command, Env: env, Ranks: []Rank{{Stdin: true}}, Terminal: in.req.Terminal}
+		in.req = adapt(in.req)
 		return in.run(ctx), nil
 	case <-waiting.Done():
 		return 0, fmt.Errorf("the task is interactive, but its submitter has not connected to %s", strings.Join(a.endpoint().Addrs, " or "))

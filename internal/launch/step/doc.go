@@ -13,7 +13,8 @@
 //
 // On the other nodes, the agent is the task's command; see [RunAgent]. Its ranks therefore have the
 // task's Unix account, memory limit, GPUs and container, and they die with the attempt. An
-// interactive task is an agent too, and its launcher is the submitter.
+// interactive task is an agent too, and its launcher is the submitter. For a step from outside the job,
+// the first worker starts a guest agent, which runs srun for its launcher; see [GuestEnv].
 //
 // # Security
 //

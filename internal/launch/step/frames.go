@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"sync"
+
+	"github.com/mwqueue/mw/internal/sys/ulimit"
 )
 
 // The kinds of frames. The payload is JSON unless it is the data of a stream.
@@ -41,6 +43,9 @@ type Request struct {
 	// Dir is the working directory. A relative path starts at the task's directory on the node.
 	Dir   string
 	Ranks []Rank
+
+	// Limits overrides the umask and the resource limits that the ranks inherit on their node.
+	Limits ulimit.Limits
 
 	// Terminal, if set, gives the first rank a pseudo-terminal of this size.
 	Terminal *Window

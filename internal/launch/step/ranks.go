@@ -130,6 +130,9 @@ func startRank(req *Request, rank Rank, withTerminal bool) (_ *process, err erro
 		return nil, fmt.Errorf("working directory: %w", err)
 	}
 	cmd := &exec.Cmd{Path: findProgram(argv[0], lookup(env, "PATH"), dir), Args: argv, Dir: dir, Env: append(env, "PWD="+dir), SysProcAttr: rankAttributes()}
+	if unix.Access(cmd.Path, unix.X_OK) == nil { // Otherwise Start reports the reason.
+		cmd.Path, cmd.Args = req.Limits.Wrap(cmd.Path, argv)
+	}
 	p := &process{id: rank.ID, cmd: cmd, isTerminal: withTerminal}
 	var childEnds []*os.File
 	if withTerminal {

@@ -27,6 +27,9 @@ type Request struct {
 	// Timeout, if set, replaces the action. It extends the commands' time limit, or removes it if it is 0.
 	Timeout *time.Duration `json:"timeout_ns,omitempty"`
 
+	// Join, if set, replaces the action.
+	Join *Join `json:"join,omitempty"`
+
 	Answer *Answer `json:"answer,omitempty"`
 }
 
@@ -34,6 +37,20 @@ type Request struct {
 type Answer struct {
 	Commands int    `json:"commands"` // the number of commands that the action reached
 	Error    string `json:"error,omitempty"`
+	Agent    *Agent `json:"agent,omitempty"` // answers a Join
+}
+
+// A Join asks for an agent that starts one step in a job. It holds no secret.
+type Join struct {
+	Key   string `json:"key"` // the only public key that the agent accepts
+	Owner string `json:"owner"`
+	Proof string `json:"proof,omitempty"` // a master's signature, if a token has verified the owner
+}
+
+// An Agent is the address of the process that a [Join] has started.
+type Agent struct {
+	Addrs []string `json:"addrs" doc:"Alternative TCP addresses of the agent, best first."`
+	Key   string   `json:"key" doc:"The agent's public key."`
 }
 
 // PreemptionPrefix starts the ID of a requeue by which the master makes room for another task.

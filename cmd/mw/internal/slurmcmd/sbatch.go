@@ -13,9 +13,11 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
+	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/slurm"
+	"github.com/mwqueue/mw/internal/sys/ulimit"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -179,7 +181,12 @@ func create(ctx context.Context, q ops.Queue, s slurm.Submission) (ref ops.Ref, 
 		}
 		s.ChoosePartition(cluster)
 	}
+	limits, err := propagatedLimits(s.Job.Options)
+	if err != nil {
+		return ref, err
+	}
 	spec := s.Spec
+	spec.Env[ulimit.Variable] = string(limits)
 	if spec.Singleton {
 		for t, err := range q.All(ctx, submit.Query{Name: spec.Name, Owner: caller.From(ctx).Name, States: unfinishedStates, NoControl: true, Brief: true}) {
 			if err != nil {
@@ -193,7 +200,7 @@ func create(ctx context.Context, q ops.Queue, s slurm.Submission) (ref ops.Ref, 
 			return ref, fmt.Errorf("Job dependency problem: %w", err)
 		}
 	}
-	if spec, err = ops.WithEnvironment(ctx, q, spec, s.Exported(os.Environ())); err != nil {
+	if spec, err = ops.WithEnvironment(ctx, q, spec, s.Exported(step.WithoutWorkerThreads(os.Environ()))); err != nil {
 		return ref, err
 	}
 	if spec.Array == nil {
@@ -204,6 +211,15 @@ func create(ctx context.Context, q ops.Queue, s slurm.Submission) (ref ops.Ref, 
 		err = cmdline.WithHint(err, `the array was only partly submitted and will not run; remove it with "scancel %s"`, a.ID.Short())
 	}
 	return a.Ref, err
+}
+
+// propagatedLimits returns the caller's umask, and the resource limits that --propagate selects.
+func propagatedLimits(options map[string]string) (ulimit.Limits, error) {
+	list, ok := options["propagate"]
+	if !ok {
+		list = ulimit.Portable
+	}
+	return ulimit.Current().Select(list)
 }
 
 // warnIfUnschedulable prints a warning if no current worker can run a job. Slurm rejects such a job,

@@ -27,6 +27,7 @@ func programs() []program {
 	return []program{
 		{"sbatch", "submit a batch script", "[OPTION]… [SCRIPT [ARGUMENT]…]", sbatchHelp, sbatch},
 		{"srun", "start a job step, or run a command as a job", "[OPTION]… COMMAND [ARGUMENT]…", srunHelp, runSrun},
+		{"salloc", "allocate resources for a shell or a command", "[OPTION]… [COMMAND [ARGUMENT]…]", sallocHelp, salloc},
 		{"squeue", "list waiting and running jobs", "[OPTION]…", squeueHelp, withOptions(slurm.SqueueOptions, squeue)},
 		{"sacct", "list jobs, including finished ones", "[OPTION]…", sacctHelp, withOptions(slurm.SacctOptions, sacct)},
 		{"scancel", "cancel or signal jobs", "[OPTION]… [JOB]…", scancelHelp, withOptions(scancelOptions, scancel)},

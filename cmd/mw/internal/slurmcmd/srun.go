@@ -1,6 +1,7 @@
 package slurmcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -27,13 +28,17 @@ the ranks. The exit code is the highest of their codes, or 128+n for signal n.
 Outside a job, submits a job for the step and waits for it. With --pty, or if
 stdin is a file or a pipe, srun connects directly to the job's first worker.
 
+With --jobid, or below salloc, starts a step in one of your running jobs. This
+also needs a direct connection. Add --overlap if other steps use the job's CPUs.
+
 The options are those of Slurm's srun. --gpu-bind selects each rank's GPUs, but
 options that bind processes to CPUs have no effect. srun provides PMI-1, which
 MPICH uses. Start programs that use Open MPI with mpirun.
 
 Examples:
    srun --ntasks 4 --label hostname
-   srun --cpus-per-task 4 --mem 8G --pty bash`
+   srun --cpus-per-task 4 --mem 8G --pty bash
+   srun --jobid 42 --overlap nvidia-smi`
 
 func runSrun(c *cli.Context) error {
 	line, err := srun.Parse(c.Args().Slice())
@@ -52,15 +57,18 @@ func runSrun(c *cli.Context) error {
 		return errors.New("No command given to execute.") //lint:ignore ST1005 Slurm's text
 	}
 	job, err := step.ReadJob()
+	allocated := os.Getenv(allocationVariable)
+	id := cmp.Or(line.Options["jobid"], allocated)
+	isOwnJob := err == nil && allocated == "" && id == os.Getenv("SLURM_JOB_ID")
 	switch {
-	case errors.Is(err, step.ErrNoJob) && line.Has("jobid"):
-		return srun.ErrOtherJob
+	case id != "" && !isOwnJob:
+		return joinJob(c, line, id)
 	case errors.Is(err, step.ErrNoJob):
 		return submitStep(c, line)
 	case err != nil:
 		return err
 	}
-	code, err := srun.Run(line, job, srun.Process{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Env: os.Environ()})
+	code, err := srun.Run(line, job, ownProcess())
 	_ = report(c, err)
 	return cmdline.Exit(code)
 }
@@ -103,13 +111,21 @@ func submitStep(c *cli.Context, line srun.CommandLine) error {
 
 // stepSubmission returns the job for a call of srun with the given arguments.
 func stepSubmission(line srun.CommandLine, args []string) (s slurm.Submission, err error) {
-	options := append([]string{"--no-requeue", "--job-name=" + filepath.Base(line.Command[0])}, line.JobArgs...)
-	in, err := jobscript.ParseInvocation(options, func(name string) (string, bool) {
+	s, err = commandSubmission(filepath.Base(line.Command[0]), line.JobArgs, func(name string) (string, bool) {
 		if name == "SBATCH_PARTITION" {
 			return os.LookupEnv("SLURM_PARTITION")
 		}
 		return "", false
 	})
+	if err == nil {
+		s.RunProgram(append([]string{"srun"}, args...))
+	}
+	return s, err
+}
+
+// commandSubmission returns a job without a script. The options and variables are those of sbatch.
+func commandSubmission(name string, options []string, lookupEnv func(string) (string, bool)) (s slurm.Submission, err error) {
+	in, err := jobscript.ParseInvocation(append([]string{"--no-requeue", "--job-name=" + name}, options...), lookupEnv)
 	if err != nil {
 		return s, err
 	}
@@ -118,10 +134,7 @@ func stepSubmission(line srun.CommandLine, args []string) (s slurm.Submission, e
 	if err = errors.Join(err, callerErr); err != nil {
 		return s, err
 	}
-	if s, err = slurm.NewSubmission(in, empty, from, time.Now()); err == nil {
-		s.RunProgram(append([]string{"srun"}, args...))
-	}
-	return s, err
+	return slurm.NewSubmission(in, empty, from, time.Now())
 }
 
 // stdinHasData reports whether stdin is redirected from anything but a device such as /dev/null.
