@@ -1147,6 +1147,11 @@ export interface OpsFailureGroup {
   "variants"?: number;
 }
 
+export interface OpsJoinRequest {
+  "element"?: number;
+  "key": string;
+}
+
 export interface OpsLimit {
   "busiest"?: Array<TaskKeyUse>;
   "by"?: Array<string>;
@@ -1506,6 +1511,11 @@ export interface RetriesSpan {
   "Last": number;
   "run": string;
   "status"?: "done" | "failed" | "timed_out" | "cancelled" | "dead" | "lost" | "expired" | "skipped";
+}
+
+export interface SignalsAgent {
+  "addrs": Array<string> | null;
+  "key": string;
 }
 
 export interface SubmitFullError {

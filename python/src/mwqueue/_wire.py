@@ -1150,6 +1150,11 @@ OpsFailureGroup = TypedDict("OpsFailureGroup", {
     "variants": NotRequired['int'],
 })
 
+OpsJoinRequest = TypedDict("OpsJoinRequest", {
+    "element": NotRequired['int'],
+    "key": 'str',
+})
+
 OpsLimit = TypedDict("OpsLimit", {
     "busiest": NotRequired['list[TaskKeyUse]'],
     "by": NotRequired['list[str]'],
@@ -1509,6 +1514,11 @@ RetriesSpan = TypedDict("RetriesSpan", {
     "Last": 'int',
     "run": 'str',
     "status": NotRequired['Literal["done", "failed", "timed_out", "cancelled", "dead", "lost", "expired", "skipped"]'],
+})
+
+SignalsAgent = TypedDict("SignalsAgent", {
+    "addrs": 'list[str] | None',
+    "key": 'str',
 })
 
 SubmitFullError = TypedDict("SubmitFullError", {
