@@ -26,7 +26,7 @@ import (
 // announceTimeout is how long a guest agent may take to listen.
 const announceTimeout = 15 * time.Second
 
-// join answers a request for a guest agent. The lease is that of the given session.
+// join answers a request for a guest agent. The lease belongs to the given session.
 func (w *Worker) join(ctx context.Context, s *coordinator.Session, instance string, lease uint64, r signals.Request) signals.Answer {
 	for _, c := range w.commands.all() {
 		if c.instance != instance || string(c.task) != r.Task || !r.Covers(c.element) || c.isShare {

@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/internal/launch/srun"
 	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/record/signals"
 	"github.com/mwqueue/mw/internal/slurm"
 	"github.com/mwqueue/mw/submit"
 	"github.com/urfave/cli/v2"
@@ -66,7 +67,10 @@ func requestAgent(ctx context.Context, q ops.Queue, id string, key step.PrivateK
 		if e := job.Elements; len(e) == 1 && e[0].First == e[0].Last {
 			r.Element = &e[0].First
 		}
-		if agent, err := q.Join(ctx, job.Task, r); !errors.Is(err, submit.ErrNoTask) {
+		switch agent, err := q.Join(ctx, job.Task, r); {
+		case errors.Is(err, signals.ErrNotRunning):
+			return step.Endpoint{}, errors.New("the job is not running; try again when squeue shows the state R")
+		case !errors.Is(err, submit.ErrNoTask):
 			return step.Endpoint{Addrs: agent.Addrs, Key: agent.Key}, err
 		}
 	}
