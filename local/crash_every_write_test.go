@@ -87,6 +87,8 @@ var uncoveredWrites = map[string]string{
 	"master create /webhooks":        "an administrator makes these writes, as the scenario's client does", "master create /webhooks/hosts": "see /webhooks",
 	"master delete /webhooks/hosts": "see /webhooks", "master set /webhooks/hosts/*": "see /webhooks",
 	"master delete /retries": "needs an hour; package internal/store/lookup tests the sweep", "master delete /retries/*": "see /retries",
+	"master create /usage": "needs 200 totals; package master tests the daily totals across failovers", "master delete /usage": "see /usage",
+	"master set /usage": "it is part of the transaction that archives tasks", "master set /usage/*": "see /usage",
 	"master delete /removals": "needs 1,000 removals; it is part of the transaction that creates a removal record",
 }
 

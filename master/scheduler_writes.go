@@ -295,7 +295,7 @@ func (w writer) add(b *batch, i int, m board.Move, now time.Time) {
 		b.add(i, other, statusOp(id, task.StatusCancelled))
 		b.completeRequest(i, m)
 	case board.CancelRunning:
-		renamed := task.Assignment{Attempt: m.Attempt, Term: w.term.Number(), LostAfter: m.LostAfter}
+		renamed := task.Assignment{Attempt: m.Attempt, Term: w.term.Number(), LostAfter: m.LostAfter, Since: m.Started}
 		b.add(i, other, unassignOp(m), createOp(task.CancelPath(m.From, id), renamed.Encode()))
 	case board.CancelLost:
 		m.Outcome = task.OutcomeCancelled
@@ -384,7 +384,7 @@ func fromPath(m board.Move) string {
 // attemptOp returns the operation that records an attempt on behalf of its worker.
 func attemptOp(m board.Move, o task.Outcome, now time.Time) coordinator.Op {
 	a := task.Attempt{Worker: m.From, Ended: now, Outcome: o, Error: m.Why, Charged: m.Charged, Deaths: m.Deaths, Elements: m.Counts, Result: m.Report}
-	if m.Started > 0 && m.Outcome != "" {
+	if a.Allocation = m.Allocation; m.Started > 0 && (m.Outcome != "" || m.Kind == board.Cancel) {
 		a.Started = time.UnixMilli(min(m.Started, now.UnixMilli())).In(now.Location())
 	}
 	if o == task.OutcomeSkipped && m.Why != "" { // without a reason, m.Because is not set

@@ -31,8 +31,11 @@ type Task struct {
 	Again time.Time
 
 	// SpecGone is true if the history did not keep the task's command. Spec then holds only the
-	// name, owner, queue, key and RetryOf.
+	// name, owner, queue, key, resources and RetryOf.
 	SpecGone bool
+
+	// Earlier is set for a task in the history; see [task.Finished].
+	Earlier []task.Attempt
 
 	// RetriedAs is the newest retry of this task, if the listing encountered one.
 	RetriedAs task.ID
@@ -136,7 +139,7 @@ func (t Task) Starts() time.Time {
 // newTask returns the view of a snapshot. The view of a task that is gone has only an ID.
 func newTask(from taskstore.Snapshot) Task {
 	t := Task{
-		ID: from.ID, Spec: from.Spec, SpecGone: from.SpecGone, Submitted: from.Submitted, Ended: from.Ended,
+		ID: from.ID, Spec: from.Spec, SpecGone: from.SpecGone, Earlier: from.Earlier, Submitted: from.Submitted, Ended: from.Ended,
 		Attempts: from.LastNumber, Elements: from.Counts, source: from.Place,
 	}
 	a := from.Assignment

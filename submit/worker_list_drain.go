@@ -160,7 +160,7 @@ var ErrNoWorker = errors.New("submit: no such worker")
 // either an instance name, or a worker name that selects all instances of that worker. Running
 // tasks continue, at most until d.HandBack has elapsed. The master applies the change within
 // moments. The error wraps [ErrNoWorker] if no worker matches, and [ErrNotUnderstood] if the master
-// does not support draining.
+// does not support draining. A drain with a reason also applies to later instances with the same name.
 func (c *Client) Drain(ctx context.Context, name string, d task.Drain) ([]Worker, error) {
 	var drained []Worker
 	err := c.withSession(ctx, func(s *coordinator.Session) error {
@@ -168,12 +168,17 @@ func (c *Client) Drain(ctx context.Context, name string, d task.Drain) ([]Worker
 		if _, err := c.checkMasterSupports(ctx, s, []string{task.WordDrain}); err != nil {
 			return err
 		}
+		// The record is written first, so that an instance that registers concurrently either reads it or is listed.
+		isRecorded, err := drainNode(ctx, s, name, &d)
+		if err != nil {
+			return err
+		}
 		workers, err := readWorkers(ctx, s)
 		if err != nil {
 			return err
 		}
 		for _, w := range workers {
-			if !w.Alive || w.Instance != name && w.Name != name {
+			if !w.Alive && !isRecorded || w.Instance != name && w.Name != name && task.InstanceName(w.Instance) != name {
 				continue
 			}
 			if err := writeDrain(ctx, s, w.Instance, d); errors.Is(err, coordinator.ErrNoNode) {
@@ -184,7 +189,7 @@ func (c *Client) Drain(ctx context.Context, name string, d task.Drain) ([]Worker
 			w.Drained = d.Draining
 			drained = append(drained, w)
 		}
-		if len(drained) == 0 {
+		if len(drained) == 0 && !isRecorded {
 			return ErrNoWorker
 		}
 		return nil

@@ -47,6 +47,9 @@ type Assignment struct {
 	// LostAfter is the disconnection tolerance that both the master and the worker apply; see [Spec].LostAfter.
 	LostAfter Duration `json:"lost_after,omitzero"`
 
+	// Since is when a cancelled task was first assigned, in Unix ms. Accounting needs it if the worker dies.
+	Since int64 `json:"since,omitempty"`
+
 	// Spec is a copy of the task's spec, which saves the worker a read. It may be empty; see
 	// [InlineSpec].
 	Spec Inline `json:"spec,omitempty"`
@@ -135,6 +138,7 @@ func (a Assignment) Encode() []byte {
 	if a.LostAfter != 0 {
 		o.raw("lost_after", encodeJSON(a.LostAfter))
 	}
+	o.number("since", a.Since)
 	switch {
 	case a.Spec == "":
 	case scanFields([]byte(a.Spec), nil): // a compact JSON object can be embedded unchanged

@@ -41,6 +41,10 @@ type Attempt struct {
 	CPUMillis  int64 `json:"cpu_ms,omitempty"`
 	PeakMemory int64 `json:"peak_memory,omitempty"`
 
+	// Allocation holds the resources that the attempt occupied. It may be absent if the task requests no resources and
+	// its queue imposes no time limit, and in the records of older versions.
+	Allocation *Allocation `json:"allocation,omitempty"`
+
 	// Warning describes a problem that did not change the outcome, such as background processes
 	// that the worker killed when the command exited.
 	Warning string `json:"warning,omitempty"`
@@ -184,6 +188,9 @@ func (a *Attempt) appendTo(b []byte) []byte {
 	o.flag("result_masked", a.ResultMasked)
 	o.number("cpu_ms", a.CPUMillis)
 	o.number("peak_memory", a.PeakMemory)
+	if a.Allocation != nil {
+		o.raw("allocation", encodeJSON(a.Allocation))
+	}
 	o.text("warning", a.Warning)
 	o.number("next_mem", a.NextMemory)
 	o.text("skipped_for", string(a.SkippedFor))

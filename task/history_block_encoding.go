@@ -24,7 +24,7 @@ type Finished struct {
 
 	// SpecBytes is the original size of a spec that was too large to keep, and 0 otherwise. Spec
 	// then holds only the fields that listings need: the name, the owner, the queue, the labels, the
-	// idempotency key and references to other tasks.
+	// idempotency key, the resources, the account and references to other tasks.
 	SpecBytes int `json:"spec_bytes,omitempty"`
 
 	Status    Status    `json:"status"`
@@ -33,6 +33,9 @@ type Finished struct {
 	Zxid      int64     `json:"zxid,omitempty"`     // zxid that finished the task; 0 if written by an older master
 	Attempts  int       `json:"attempts,omitempty"` // number of the last attempt; 0 if the task never ran
 	Last      Attempt   `json:"last,omitzero"`      // the last attempt, with its output truncated
+
+	// Earlier holds the times, outcomes and resources of up to 100 attempts before the last, oldest first.
+	Earlier []Attempt `json:"earlier,omitempty"`
 }
 
 const (
@@ -62,6 +65,7 @@ func (f *Finished) shorten() {
 	f.shortenSpec(maxInline)
 	f.Status = ParseStatus([]byte(f.Status))
 	f.Submitted, f.Ended = toMillis(f.Submitted), toMillis(f.Ended)
+	f.Earlier = forAccounting(f.Earlier)
 	a := &f.Last
 	a.Started, a.Ended = toMillis(a.Started), toMillis(a.Ended)
 	a.Stdout, a.Stderr = lastBytes(a.Stdout, maxFinishedTail), lastBytes(a.Stderr, maxFinishedTail)
@@ -107,11 +111,12 @@ func (f *Finished) shortenSpec(limit int) {
 		return
 	}
 	data := []byte(f.Spec)
-	if f.SpecBytes == 0 {
+	isComplete := f.SpecBytes == 0
+	if isComplete {
 		f.SpecBytes = len(data)
 	}
 	s, _ := ParseSpec(data)
-	f.Spec = Inline(Spec{
+	short := Spec{
 		Key: firstBytes(s.Key, maxFinishedKey), Unique: s.Unique, KeyFor: s.KeyFor, Name: firstBytes(s.Name, maxFinishedText), Queue: firstBytes(s.Queue, maxFinishedText), RetryOf: ID(firstBytes(string(s.RetryOf), maxFinishedText)),
 		HookOf: ID(firstBytes(string(s.HookOf), maxFinishedText)), Owner: firstBytes(s.Owner, maxOwner),
 		Control: firstBytes(s.Control, maxFinishedText), Task: ID(firstBytes(string(s.Task), maxFinishedText)),
@@ -119,7 +124,9 @@ func (f *Finished) shortenSpec(limit int) {
 		Workflow: s.Workflow.summary(), StepOf: ID(firstBytes(string(s.StepOf), maxFinishedText)), Step: firstBytes(s.Step, maxFinishedText),
 		Schedule: firstBytes(s.Schedule, maxFinishedText), ScheduledAt: s.ScheduledAt, Labels: s.validLabels(),
 		AllowFailure: s.AllowFailure,
-	}.Encode())
+	}
+	short.keepAccounting(s, isComplete && s.Control == "" && s.Workflow == nil)
+	f.Spec = Inline(short.Encode())
 }
 
 // dropSpec discards the spec. It keeps the owner, because permission checks need it.
@@ -305,7 +312,7 @@ const historyFieldBytes = 200
 // encode returns the record's history line. It avoids reflection if the spec can be embedded unchanged.
 func (f *Finished) encode() []byte {
 	spec := []byte(f.Spec)
-	if f.Status == "" || !scanFields(spec, nil) {
+	if f.Status == "" || len(f.Earlier) > 0 || !scanFields(spec, nil) {
 		return encodeJSON(*f)
 	}
 	size := historyFieldBytes + len(spec)
@@ -337,12 +344,13 @@ func (h *History) Delete(task Seq) {
 }
 
 // Encode returns the block's znode data, which is at most 448 KiB compressed and 4 MiB
-// decompressed. To stay within these limits, it first drops outputs, then large specs and results,
+// decompressed. To stay within these limits, it first drops outputs, then earlier attempts, then large specs and results,
 // then all specs and attempts, and finally unknown fields.
 func (h *History) Encode() []byte {
 	data := h.compress()
 	for _, shorten := range []func(*Finished){
 		func(f *Finished) { f.Last.Stdout, f.Last.Stderr = nil, nil },
+		func(f *Finished) { f.Earlier = nil },
 		func(f *Finished) { f.shortenSpec(1 << 10) },
 		func(f *Finished) { f.Last.dropResult() },
 		func(f *Finished) { f.shortenSpec(256) },

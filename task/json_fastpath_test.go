@@ -66,7 +66,8 @@ func TestEncodeWritesAllFields(t *testing.T) {
 		reflect.TypeFor[bool](): true, reflect.TypeFor[time.Time](): now, reflect.TypeFor[Outcome](): OutcomeDone, reflect.TypeFor[ID](): ID("task-0000000042"),
 		reflect.TypeFor[Tail](): Tail("\xff"), reflect.TypeFor[Duration](): Duration(time.Millisecond), reflect.TypeFor[json.RawMessage](): json.RawMessage(`{"a": 1}`),
 		reflect.TypeFor[Inline](): Inline(`{"shell": "a b"}`), reflect.TypeFor[Safeguards](): Safeguards{true, true, true, 2},
-		reflect.TypeFor[Artifacts](): Artifacts{Namespace: "a", StdoutStart: 1},
+		reflect.TypeFor[Artifacts](): Artifacts{Namespace: "a", StdoutStart: 1}, reflect.TypeFor[*Allocation](): &Allocation{CPUs: 2},
+		reflect.TypeFor[[]Attempt](): []Attempt{{Exit: 1}},
 	}
 	check := func(record any, encode func() []byte) {
 		t.Helper()

@@ -15,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/internal/record/lease"
 	"github.com/mwqueue/mw/internal/record/owners"
 	"github.com/mwqueue/mw/internal/record/secret"
+	"github.com/mwqueue/mw/internal/record/usage"
 	"github.com/mwqueue/mw/internal/record/webhook"
 	"github.com/mwqueue/mw/internal/record/workerhealth"
 )
@@ -120,6 +121,9 @@ var accessTable = []struct {
 
 	{HistoryPath, Access{Read: RoleViewer, Write: RoleMaster, Create: RoleMaster, Delete: RoleMaster}},
 	{HistoryPath + "/*", Access{Read: RoleViewer, Write: RoleMaster}},
+
+	{usage.Path, Access{Read: RoleViewer, Write: RoleMaster, Create: RoleMaster, Delete: RoleMaster}},
+	{usage.Path + "/*", Access{Read: RoleViewer, Write: RoleMaster}},
 
 	{RetriesPath, Access{Read: RoleViewer, Write: RoleMaster, Create: RoleMaster, Delete: RoleMaster}},
 	{RetriesPath + "/*", Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},

@@ -156,13 +156,18 @@ type Drain struct {
 	// the worker stops its remaining tasks so that they run elsewhere. The stopped attempts do not
 	// count as retries. Zero means no deadline.
 	HandBack Duration `json:"hand_back,omitzero"`
+
+	// Reason explains the drain. A drain with a reason survives restarts of the worker.
+	Reason string `json:"reason,omitempty"`
 }
 
 // ParseDrain parses a [Drain] record. Malformed fields are left zero.
 func ParseDrain(data []byte) Drain { return unmarshal[Drain](data) }
 
 // Update encodes d for [ParseDrain], preserving any unknown fields of the old data.
-func (d Drain) Update(old []byte) []byte { return updateJSON(old, d, "draining", "hand_back") }
+func (d Drain) Update(old []byte) []byte {
+	return updateJSON(old, d, "draining", "hand_back", "reason")
+}
 
 // Term is the record that a master writes when it is elected. It is the data of /assign, and is
 // written in the transaction that creates /master. It therefore describes the active master if and

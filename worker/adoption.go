@@ -78,7 +78,9 @@ func (w *Worker) adopt(s *savedWorker) error {
 		if err != nil {
 			return fmt.Errorf("adopt %s: %w", saved.Name, err)
 		}
-		i.start(context.Background(), i.slots.adopt(saved.Name, a))
+		adopted := i.slots.adopt(saved.Name, a)
+		adopted.nodeSlots.Store(saved.NodeSlots)
+		i.start(context.Background(), adopted)
 		<-a.adopted.waiting
 	}
 	w.busy = i.slots.busy

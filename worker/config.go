@@ -115,6 +115,10 @@ type Config struct {
 	// while the ticket exists, and drains when the ticket is deleted.
 	Ticket string
 
+	// Node keeps the worker listed as down after it has stopped, until "mw workers rm" removes it. It has no effect
+	// on a temporary worker, which has a Ticket, an IdleTimeout or a TimeLimit.
+	Node bool
+
 	// StopGrace is the time between SIGTERM and SIGKILL when the worker kills a command. Default:
 	// 10 s.
 	StopGrace time.Duration

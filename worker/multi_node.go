@@ -141,6 +141,7 @@ func (a *attempt) gatherNodes(ctx context.Context, members []*member) error {
 			return errNeverRan
 		}
 		a.job.Nodes = appendNode(a.job.Nodes, new(task.ParseRegistration(got.Bytes)), &a.spec)
+		a.assignment.nodeSlots.Add(int64(a.job.Nodes[i].CPUs))
 		if i > 0 {
 			a.job.Nodes[i].Endpoint = members[i-1].endpoint
 		}

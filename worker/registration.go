@@ -107,9 +107,16 @@ func (i *instance) tryRegister(ctx context.Context, data []byte) error {
 	if i.w.suspended != nil {
 		return i.tryRejoin(ctx, data)
 	}
-	_, err = i.createRegistration(ctx,
-		coordinator.CreateOp(task.AssignmentsPath(i.name), i.w.drain, coordinator.Persistent),
-		coordinator.CreateOp(task.WorkerPath(i.name), data, coordinator.Ephemeral))
+	node, err := i.syncNode(ctx, data)
+	if err != nil {
+		return err
+	}
+	_, err = i.createRegistration(ctx, append(node.Unchanged(),
+		coordinator.CreateOp(task.AssignmentsPath(i.name), node.Drain(i.w.drain), coordinator.Persistent),
+		coordinator.CreateOp(task.WorkerPath(i.name), data, coordinator.Ephemeral))...)
+	if failed, ok := errors.AsType[*coordinator.MultiError](err); ok && failed.Index < len(node.Unchanged()) {
+		return coordinator.ErrTryLater
+	}
 	if !errors.Is(err, coordinator.ErrNodeExists) {
 		return err
 	}

@@ -50,6 +50,7 @@ type savedAttempt struct {
 	Number, Charged  int
 	Element, Slot    int    // for an array
 	First            string // for a share
+	NodeSlots        int64
 
 	Read, Started, Began, Expires time.Time
 
@@ -123,7 +124,7 @@ func (c *runningCommand) save(h *handover.Handover) (s savedAttempt, ok bool) {
 	spec.Timeout, spec.Needs = task.Duration(c.timeout()), c.spec.Needs
 	s = savedAttempt{
 		Name: c.assignment.task, Assignment: c.assigned.Encode(), Spec: spec.Encode(), Fence: c.fence,
-		Number: c.number, Charged: c.charged, Element: c.element, First: c.first,
+		Number: c.number, Charged: c.charged, Element: c.element, First: c.first, NodeSlots: c.assignment.nodeSlots.Load(),
 		Read: c.readAt, Started: c.started, Began: l.began, Expires: c.expires,
 		GPUs: c.gpus.IDs, Account: c.runAs(), Secrets: make(map[string][]byte),
 		Command: l.cmd.Number(), AskedToExit: c.askedToExit.Load(), Path: l.path, Dir: l.dir, Stdin: l.stdin,

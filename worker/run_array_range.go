@@ -51,6 +51,9 @@ func (i *instance) startUnit(ctx context.Context, cancel context.CancelCauseFunc
 	if u.assigned.Marked() { // Mirror the start mark that turns.Turn writes to the assignment before each element.
 		u.assigned.Started, u.assigned.Alone = time.Now().UnixMilli(), u.assigned.Suspect()
 	}
+	if u.spec.Exclusive {
+		u.unit.assigned.CPUs = w.cfg.Slots
+	}
 	run := func() error { return w.runUnit(ctx, u, i.values) }
 	if u.adopted != nil {
 		var element turns.Element
@@ -190,6 +193,9 @@ func (w *Worker) runPreparedElement(next turns.Element, a *attempt) (turns.End, 
 	// An element with inputs always has a record, which is uploaded or spooled before the element is
 	// reported. The record shows that it left no files, even if this worker dies immediately.
 	if status != task.StatusDone || a.spec.Inputs != nil || r.StdoutBytes+r.StderrBytes+int64(r.Files) > 0 || len(r.Result)+r.ResultBytes+len(r.Error)+len(r.Warning) > 0 {
+		end.Record = &r
+	}
+	if a.spec.Exclusive || a.assigned.Timeout > 0 { // The allocation does not follow from the spec.
 		end.Record = &r
 	}
 	return end, nil

@@ -250,7 +250,7 @@ func (w *Worker) run(ctx context.Context, a *attempt) (task.Attempt, error) {
 	attempts.MaskRecord(a.mask, &r)
 	a.warnIfUnshared(&r)
 	w.storeOutput(live, a, &r)
-	r.Worker = a.instance
+	r.Worker, r.Allocation = a.instance, w.allocation(a, r.Outcome)
 	// Record where to fetch the output, unless the attempt succeeded without output or files.
 	if r.Outcome != task.OutcomeDone || r.StdoutBytes+r.StderrBytes+int64(r.Files) > 0 {
 		r.Addr, r.Store = w.advertised, w.dir.store

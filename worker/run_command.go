@@ -85,6 +85,9 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 	if err := raiseMemory(ctx, a); err != nil {
 		return launchFailure(context.Cause(ctx), err)
 	}
+	if a.spec.MaxMemory > 0 {
+		a.assignment.raisedMemory.Store(a.spec.Allocation().Memory)
+	}
 	if l.group, err = w.limitMemory(a); err != nil {
 		return task.Attempt{}, err
 	}

@@ -65,6 +65,9 @@ type assignment struct {
 	// These fields are set by the attempt's goroutine.
 	launched   atomic.Bool // the guard has received the command
 	announcing atomic.Bool // a share has yet to publish its agent's address
+
+	// The copies of the attempt set these totals over its nodes, for its record.
+	nodeSlots, raisedMemory atomic.Int64
 }
 
 type phase uint8

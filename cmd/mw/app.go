@@ -63,6 +63,7 @@ func builders() []builder {
 		{"secret", clustercmd.SecretCommand},
 		{"webhook", clustercmd.WebhookCommand},
 		{"owner", clustercmd.OwnerCommand},
+		{"usage", clustercmd.UsageCommand},
 		{"audit", clustercmd.AuditCommand},
 		{"cron", submitcmd.CronCommand},
 		{"slurm", slurmcmd.Command},

@@ -62,7 +62,7 @@ func fieldEnum(key, description string) []string {
 	case "ops.Element.state", "ops.ElementResult.state":
 		return append(finalStates(), submit.StateWaiting, submit.StateRunning)
 	case "ops.Worker.state", "dashboard.Lane.state":
-		return enumOf(ops.WorkerAlive, ops.WorkerDraining, ops.WorkerDrained, ops.WorkerGone,
+		return enumOf(ops.WorkerAlive, ops.WorkerDraining, ops.WorkerDrained, ops.WorkerGone, ops.WorkerDown,
 			ops.WorkerUnhealthy, ops.WorkerSuspect, ops.WorkerQuarantined)
 	case "ops.Schedule.state":
 		return enumOf(ops.ScheduleActive, ops.SchedulePaused, ops.ScheduleBroken, ops.ScheduleNever)

@@ -36,6 +36,14 @@ var (
 		Name: "listWorkers", Method: "GET", Path: "/v1/workers", Role: auth.Viewer,
 		Summary: "List the workers",
 	}
+	ListNodes = Call[None, Workers]{
+		Name: "listNodes", Method: "GET", Path: "/v1/nodes", Role: auth.Viewer,
+		Summary: "List the workers with their free GPUs and drain reasons, and the nodes that are down",
+	}
+	RemoveNode = Call[Name, None]{
+		Name: "removeNode", Method: "DELETE", Path: "/v1/nodes/{name}", Role: auth.Admin, Once: true,
+		Summary: "Remove a node that is down",
+	}
 	DrainWorker = Call[Named[task.Drain], Drained]{
 		Name: "drainWorker", Method: "PUT", Path: "/v1/workers/{name}/drain", Role: auth.Admin,
 		Summary: "Drain or undrain one worker instance, or all instances with a name",

@@ -24,6 +24,10 @@ var (
 		Name: "removeOwner", Method: "DELETE", Path: "/v1/owners/{name}", Role: auth.Admin, Once: true,
 		Summary: "Remove an owner's tokens, schedules, private secrets and waiting tasks",
 	}
+	GetUsage = Call[ops.UsageQuery, UsageTotals]{
+		Name: "getUsage", Method: "GET", Path: "/v1/usage", Role: auth.Viewer,
+		Summary: "Report the CPU and GPU hours of one month",
+	}
 	ListAudit = Call[AuditQuery, AuditEntries]{
 		Name: "listAudit", Method: "GET", Path: "/v1/audit", Role: auth.Viewer,
 		Summary: "Read the audit log",
@@ -47,4 +51,9 @@ type AuditQuery struct {
 // AuditEntries lists entries of the audit log, oldest first.
 type AuditEntries struct {
 	Entries []audit.Entry `json:"entries"` // The entries, oldest first.
+}
+
+// UsageTotals lists the usage of one month.
+type UsageTotals struct {
+	Totals []ops.UsageTotal `json:"totals"` // One total per group.
 }

@@ -127,6 +127,9 @@ type Cluster interface {
 	Leads(ctx context.Context) (bool, error)
 	Monitor() Monitor
 	Workers(ctx context.Context) ([]Worker, error)
+	Nodes(ctx context.Context) ([]Worker, error)
+	RemoveNode(ctx context.Context, name string) error
+	Usage(ctx context.Context, q UsageQuery) ([]UsageTotal, error)
 	Drain(ctx context.Context, worker string, d task.Drain) ([]DrainResult, error)
 	Queues(ctx context.Context) (queues []QueueInfo, counted bool, err error)
 	UpdateQueue(ctx context.Context, name string, u QueueUpdate) (QueueInfo, error)

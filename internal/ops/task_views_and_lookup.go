@@ -55,6 +55,9 @@ type Task struct {
 	Assigned time.Time    `json:"assigned,omitzero"` // When the worker received the task. Only overviews have it.
 	Last     task.Attempt `json:"last,omitzero"`     // The last finished attempt.
 	Hook     task.ID      `json:"hook,omitempty"`    // The hook that the task triggered. Lists omit it.
+
+	// Earlier holds the times, outcomes and resources of the attempts before the last, for a task in the history.
+	Earlier []task.Attempt `json:"earlier,omitempty"`
 }
 
 // A Group is a coarse state, which front ends use to choose a color or a table.
@@ -79,7 +82,7 @@ func NewTask(t submit.Task, now time.Time) Task {
 			Submitted: t.Submitted.UTC(), Ended: t.Ended.UTC(), Again: t.Again.UTC(), Starts: t.Starts().UTC(),
 			Elements: stateCounts(t.Elements), ElementsRunning: t.ElementsRunning, Progress: t.Progress, SpecGone: t.SpecGone,
 		},
-		Spec: withoutPlan(t.Spec), Phase: t.State, Group: groupOf(t), Assigned: t.Assigned, Last: t.Last, Hook: t.Hook,
+		Spec: withoutPlan(t.Spec), Phase: t.State, Group: groupOf(t), Assigned: t.Assigned, Last: t.Last, Hook: t.Hook, Earlier: t.Earlier,
 	}
 	if t.SpecGone && t.Spec.Control == "" && t.Spec.Workflow == nil {
 		t.Spec.Shell = "(long, and not kept)"

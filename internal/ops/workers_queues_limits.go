@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/internal/record/workerhealth"
@@ -17,6 +18,7 @@ const (
 	WorkerDraining = "draining" // The worker is finishing its tasks and will exit.
 	WorkerDrained  = "drained"  // The worker gets no new tasks until it is undrained.
 	WorkerGone     = "gone"     // The worker has disappeared, and its tasks are about to be reassigned.
+	WorkerDown     = "down"     // The node has no worker process. Only lists of nodes have this state.
 
 	WorkerUnhealthy   = string(workerhealth.Unhealthy)   // The worker's health check fails, or it cannot start commands.
 	WorkerSuspect     = string(workerhealth.Suspect)     // The worker fails its tasks, and the cause is not known yet.
@@ -28,7 +30,7 @@ type Worker struct {
 	Instance string `json:"instance"`         // Identifies one registration of the worker process.
 	Name     string `json:"name"`             // The worker's name, which stays the same across restarts.
 	State    string `json:"state"`            // The worker's health or drain state.
-	Reason   string `json:"reason,omitempty"` // Why the worker is unhealthy, suspect or quarantined, or is gone but keeps its tasks.
+	Reason   string `json:"reason,omitempty"` // Why the worker is drained, unhealthy, suspect or quarantined, or is gone but keeps its tasks.
 
 	// Activity is "free" or "busy" for a worker that is alive, and "leaving" for a draining worker.
 	// For any other worker it equals the State field.
@@ -49,6 +51,10 @@ type Worker struct {
 	Since    time.Time         `json:"since,omitzero"`     // When the worker started.
 	Deadline time.Time         `json:"deadline,omitzero"`  // When a worker with a time limit stops its tasks.
 	Tasks    []task.ID         `json:"tasks"`              // Assigned tasks. With prefetching, they can outnumber the slots.
+
+	GPUs      *GPUCounts `json:"gpus,omitempty"`       // The used and free GPUs. Only lists of nodes have them.
+	DrainedBy string     `json:"drained_by,omitempty"` // The user who gave the reason of the drain.
+	DrainedAt time.Time  `json:"drained_at,omitzero"`  // When that reason was given.
 }
 
 // NewWorker returns the view of w.
@@ -93,6 +99,9 @@ type DrainResult struct {
 
 // Drain drains or undrains one worker instance, or all instances with the given name.
 func (d Direct) Drain(ctx context.Context, worker string, drain task.Drain) ([]DrainResult, error) {
+	if err := checkDrainReason(drain.Reason); err != nil {
+		return nil, err
+	}
 	workers, err := d.Client.Drain(ctx, worker, drain)
 	action, detail := "undrain", ""
 	if drain.Draining {
@@ -101,7 +110,7 @@ func (d Direct) Drain(ctx context.Context, worker string, drain task.Drain) ([]D
 	if drain.HandBack > 0 {
 		detail = "deadline " + time.Duration(drain.HandBack).String()
 	}
-	err = d.audit(ctx, err, action, worker, detail)
+	err = d.audit(ctx, err, action, worker, strings.TrimSpace(detail+" "+drain.Reason))
 	return views(workers, func(w submit.Worker) DrainResult {
 		return DrainResult{w.Instance, len(w.Assigned), drain.HandBack > 0 && !slices.Contains(w.Knows, task.WordDrain)}
 	}), err

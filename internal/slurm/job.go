@@ -11,6 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/placement"
+	"github.com/mwqueue/mw/internal/record/usage"
 	"github.com/mwqueue/mw/internal/syntax/hostlist"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
@@ -28,7 +29,8 @@ type Job struct {
 
 	State      State
 	Node       string   // the node that runs the script
-	OtherNodes []string // of a running multi-node job
+	OtherNodes []string // of a multi-node job
+	NodeSlots  int      // the slots of all nodes of a running exclusive job; 0 if unknown
 	Start, End time.Time
 	Last       task.Attempt // the last finished attempt
 
@@ -78,6 +80,11 @@ func NewGroupJob(t *ops.Task, positions []array.Range) Job {
 
 func (j *Job) setAttempt(a task.Attempt) {
 	j.Last, j.Node, j.Start, j.End = a, task.InstanceName(a.Worker), a.Started, cmp.Or(a.Ended, j.Task.Ended)
+	if a.Allocation != nil {
+		for instance := range strings.FieldsSeq(a.Allocation.OtherNodes) {
+			j.OtherNodes = append(j.OtherNodes, task.InstanceName(instance))
+		}
+	}
 }
 
 // Split returns one row for each element of a row from [NewGroupJob], and any other row unchanged.
@@ -147,7 +154,7 @@ func (j Job) user() string { return cmp.Or(j.Task.Owner, "nobody") }
 func (j Job) variable(name string) string { return j.Task.Spec.Env[name] }
 
 // Account returns the job's account, or "".
-func (j Job) Account() string { return j.variable("SLURM_JOB_ACCOUNT") }
+func (j Job) Account() string { return j.variable(usage.AccountVariable) }
 
 func (j Job) count(variable string) int {
 	n, _ := strconv.Atoi(j.variable(variable))
@@ -159,10 +166,10 @@ func (j Job) nodes() int { return max(j.Task.Spec.Nodes, 1) }
 // nodeList returns the job's nodes in range syntax.
 func (j Job) nodeList() string { return hostlist.Compress(append([]string{j.Node}, j.OtherNodes...)) }
 
-func (j Job) cpus() int { return j.Task.Spec.Demand().Slots() * j.nodes() }
+func (j Job) cpus() int { return j.allocated().CPUs }
 
 func (j Job) limit() time.Duration {
-	return time.Duration(cmp.Or(j.Task.Spec.Timeout, placement.ImposedTimeout(&j.Partition, 0)))
+	return time.Duration(cmp.Or(j.allocated().Timeout, placement.ImposedTimeout(&j.Partition, 0)))
 }
 
 func (j Job) elapsed(now time.Time) time.Duration {
@@ -172,18 +179,7 @@ func (j Job) elapsed(now time.Time) time.Duration {
 	return max(0, cmp.Or(j.End, now).Sub(j.Start))
 }
 
-// resources formats the job's trackable resources (TRES), as in "cpu=2,mem=4G,node=1".
-func (j Job) resources() string {
-	needs := j.Task.Spec.Needs
-	parts := []string{fmt.Sprint("cpu=", j.cpus())}
-	if n := needs[task.GPUs]; n > 0 {
-		parts = append(parts, fmt.Sprint("gres/gpu=", n*int64(j.nodes())))
-	}
-	if n := needs[task.Memory]; n > 0 {
-		parts = append(parts, "mem="+sizeText(n*int64(j.nodes())))
-	}
-	return strings.Join(append(parts, fmt.Sprint("node=", j.nodes())), ",")
-}
+func (j Job) resources() string { return tresText(j.allocated()) }
 
 // sizeText formats bytes in the largest unit that needs no fraction.
 func sizeText(bytes int64) string {

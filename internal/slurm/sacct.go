@@ -7,13 +7,11 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/mwqueue/mw/task"
 )
 
 // SacctOptions lists the options of sacct for [ParseOptions].
 const SacctOptions = `account|accounts|A= allclusters|L allocations|X allusers|a array brief|b clusters|cluster|M= delimiter= duplicates|D
-	endtime|E= format|fields|o= jobs|j= local name= noconvert noheader|n nodelist|N= parsable|p parsable2|P partition|r=
+	endtime|E= format|fields|o= helpformat|e jobs|j= local name= noconvert noheader|n nodelist|N= parsable|p parsable2|P partition|r=
 	starttime|S= states|s= user|uid|u= verbose|v`
 
 // An Sacct is a parsed sacct command.
@@ -106,7 +104,7 @@ func (s Sacct) InPeriod(submitted, ended time.Time) bool {
 func (s Sacct) Format(jobs []Job, now time.Time) string {
 	var b strings.Builder
 	out := newAccountingTable(&b, s.options, s.columns)
-	for _, job := range slices.SortedFunc(slices.Values(jobs), compareIDs) {
+	for _, job := range slices.SortedStableFunc(slices.Values(jobs), compareIDs) {
 		parts := []Job{job}
 		if s.options.Has("array") {
 			parts = job.Split()
@@ -202,10 +200,25 @@ func (t accountingTable) line(text func(sacctField) string, truncationMark strin
 	t.b.WriteByte('\n')
 }
 
+// SacctFieldNames returns the output of "sacct --helpformat".
+func SacctFieldNames() string {
+	var b strings.Builder
+	for line := range slices.Chunk(sacctFields(), 4) {
+		for _, f := range line {
+			fmt.Fprintf(&b, "%-20s", f.header)
+		}
+		b.WriteByte('\n')
+	}
+	return b.String()
+}
+
 func sacctFields() []sacctField {
 	variable := func(name string) func(jobAt) string { return func(j jobAt) string { return j.variable(name) } }
-	cpus := func(j jobAt) string { return strconv.Itoa(j.cpus()) }
-	nodes := func(j jobAt) string { return strconv.Itoa(j.nodes()) }
+	count := func(n int) string { return ifKnown(n > 0, n) }
+	cpus := func(j jobAt) string { return count(j.cpus()) }
+	nodes := func(j jobAt) string { return count(j.allocated().Nodes) }
+	// The run time is unknown if the record lacks it, and in a row that stands for all elements of an array.
+	hasTime := func(j jobAt) bool { return !j.Start.IsZero() || !j.State.Ended() || !j.hasRun() }
 	seconds := func(d time.Duration) string { return strconv.FormatInt(int64(d/time.Second), 10) }
 	cpuTime := func(j jobAt) time.Duration { return j.elapsed(j.now).Truncate(time.Second) * time.Duration(j.cpus()) }
 	totalCPU := func(j jobAt) time.Duration { return time.Duration(j.Last.CPUMillis) * time.Millisecond }
@@ -221,19 +234,22 @@ func sacctFields() []sacctField {
 		{"JobIDRaw", -12, allRows, jobAt.number},
 		{"JobName", 10, allRows, jobAt.name},
 		{"Account", 10, allRows, jobAt.Account},
+		{"AdminComment", 14, jobRows, unrecorded},
 		{"AllocCPUS", 10, allRows, cpus},
 		{"AllocNodes", 10, allRows, nodes},
-		{"AllocTRES", 10, allRows, jobAt.resources},
-		{"AveCPU", 10, stepRows, func(j jobAt) string { return longDuration(totalCPU(j)) }},
+		{"AllocTRES", 10, allRows, func(j jobAt) string { return ifKnown(j.hasRun(), j.resources()) }},
+		{"AveCPU", 10, stepRows, func(j jobAt) string {
+			return ifKnown(j.Last.PeakMemory+j.Last.CPUMillis > 0, longDuration(totalCPU(j)))
+		}},
 		{"AveRSS", 10, stepRows, peak},
 		{"Cluster", 10, allRows, constant[jobAt](ClusterName)},
 		{"Comment", 14, jobRows, variable("SLURM_JOB_COMMENT")},
 		{"Constraints", 19, jobRows, func(j jobAt) string { return j.Task.Spec.Constraint }},
-		{"CPUTime", 10, allRows, func(j jobAt) string { return longDuration(cpuTime(j)) }},
-		{"CPUTimeRAW", 10, allRows, func(j jobAt) string { return seconds(cpuTime(j)) }},
+		{"CPUTime", 10, allRows, func(j jobAt) string { return ifKnown(hasTime(j) && j.cpus() > 0, longDuration(cpuTime(j))) }},
+		{"CPUTimeRAW", 10, allRows, func(j jobAt) string { return ifKnown(hasTime(j) && j.cpus() > 0, seconds(cpuTime(j))) }},
 		{"DerivedExitCode", 15, jobRows, constant[jobAt]("0:0")},
 		{"Elapsed", 10, allRows, func(j jobAt) string { return longDuration(j.elapsed(j.now)) }},
-		{"ElapsedRaw", 10, allRows, func(j jobAt) string { return seconds(j.elapsed(j.now)) }},
+		{"ElapsedRaw", 10, allRows, func(j jobAt) string { return ifKnown(hasTime(j), seconds(j.elapsed(j.now))) }},
 		{"End", 19, allRows, func(j jobAt) string { return timeText(j.End, "Unknown") }},
 		{"ExitCode", 8, allRows, jobAt.exitText},
 		{"MaxRSS", 10, stepRows, peak},
@@ -243,7 +259,7 @@ func sacctFields() []sacctField {
 		{"NodeList", 15, allRows, func(j jobAt) string { return cmp.Or(j.nodeList(), "None assigned") }},
 		{"NTasks", 8, stepRows, constant[jobAt]("1")},
 		{"Partition", 10, jobRows, func(j jobAt) string { return j.Task.Spec.QueueName() }},
-		{"Priority", 10, jobRows, jobAt.priority},
+		{"Priority", 10, jobRows, func(j jobAt) string { return ifKnown(j.requested().Nodes > 0, j.priority()) }},
 		{"QOS", 10, jobRows, variable("SLURM_JOB_QOS")},
 		{"Reason", 22, jobRows, func(j jobAt) string {
 			if j.State != Pending {
@@ -251,18 +267,19 @@ func sacctFields() []sacctField {
 			}
 			return j.reason(j.now)
 		}},
-		{"ReqCPUS", 8, allRows, cpus},
-		{"ReqMem", 10, jobRows, func(j jobAt) string { return sizeText(j.Task.Spec.Needs[task.Memory] * int64(j.nodes())) }},
+		{"ReqCPUS", 8, allRows, func(j jobAt) string { return count(j.requested().CPUs) }},
+		{"ReqMem", 10, jobRows, func(j jobAt) string { return ifKnown(j.allocated().Nodes > 0, sizeText(j.allocated().Memory)) }},
 		{"ReqNodes", 8, allRows, nodes},
-		{"ReqTRES", 10, jobRows, jobAt.resources},
+		{"ReqTRES", 10, jobRows, func(j jobAt) string { return tresText(j.requested()) }},
 		{"Start", 19, allRows, func(j jobAt) string { return timeText(j.Start, "Unknown") }},
 		{"State", 10, allRows, func(j jobAt) string { return strings.Replace(string(j.State), string(Completing), string(Running), 1) }},
 		{"Submit", 19, allRows, func(j jobAt) string { return timeText(j.Task.Submitted, "Unknown") }},
-		{"Timelimit", 10, jobRows, func(j jobAt) string { return limitText(j.limit(), longDuration) }},
+		{"Timelimit", 10, jobRows, func(j jobAt) string { return ifKnown(j.allocated().Nodes > 0, limitText(j.limit(), longDuration)) }},
 		{"TimelimitRaw", 10, jobRows, func(j jobAt) string {
-			return limitText(j.limit(), func(d time.Duration) string { return seconds(d / 60) })
+			return ifKnown(j.allocated().Nodes > 0, limitText(j.limit(), func(d time.Duration) string { return seconds(d / 60) }))
 		}},
 		{"TotalCPU", 10, allRows, func(j jobAt) string { return cpuDuration(totalCPU(j)) }},
+		{"TRESUsageOutAve", 15, stepRows, unrecorded},
 		{"User", 9, jobRows, jobAt.user},
 		{"WCKey", 10, jobRows, variable("SLURM_WCKEY")},
 		{"WorkDir", 20, jobRows, func(j jobAt) string { return j.Task.Spec.Dir }},

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/task"
 )
@@ -102,16 +103,23 @@ func (c Cluster) ShowNodes(names []string, oneLine bool) string {
 			continue
 		}
 		state, _ := n.state()
-		b.WriteString(record(oneLine,
-			"NodeName="+n.Name,
+		lines := []string{
+			"NodeName=" + n.Name,
 			fmt.Sprintf("CPUAlloc=%d CPUEfctv=%d CPUTot=%[2]d", min(n.Busy, n.Slots), n.Slots),
-			"AvailableFeatures="+n.features(),
-			"Gres="+n.gres(),
-			"NodeHostName="+cmp.Or(n.Host, n.Name),
-			"RealMemory="+n.megabytes(),
-			"State="+strings.ToUpper(state),
-			"Partitions="+strings.Join(slices.DeleteFunc(c.partitions(), func(name string) bool { return !allows(n.Queues, name) }), ","),
-		))
+			"AvailableFeatures=" + n.features(),
+			"Gres=" + n.gres(),
+			"NodeHostName=" + cmp.Or(n.Host, n.Name),
+			"RealMemory=" + n.megabytes(),
+			"State=" + strings.ToUpper(state),
+			"Partitions=" + strings.Join(slices.DeleteFunc(c.partitions(), func(name string) bool { return !allows(n.Queues, name) }), ","),
+		}
+		if n.GPUs != nil {
+			lines = append(lines, "GresUsed="+n.usedGres())
+		}
+		if n.State != ops.WorkerAlive {
+			lines = append(lines, "Reason="+n.reason())
+		}
+		b.WriteString(record(oneLine, lines...))
 	}
 	return b.String()
 }

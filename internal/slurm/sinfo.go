@@ -16,7 +16,7 @@ import (
 
 // SinfoOptions lists the options of sinfo for [ParseOptions].
 const SinfoOptions = `all|a clusters|cluster|M= exact|e format|o= Format|O= local long|l noconvert Node|N nodes|n= noheader|h partition|p=
-	responding|r states|t= summarize|s verbose|v`
+	dead|d list-reasons|R responding|r states|t= summarize|s verbose|v`
 
 // A Cluster holds what sinfo and scontrol print about nodes and partitions.
 type Cluster struct {
@@ -59,7 +59,7 @@ func (c Cluster) group(partition string) nodeGroup {
 // state returns the long and short names of the node's state.
 func (n Node) state() (long, short string) {
 	switch {
-	case n.State == ops.WorkerGone:
+	case n.isDown():
 		return "down", "down"
 	case n.State != ops.WorkerAlive && n.Busy > 0:
 		return "draining", "drng"
@@ -87,6 +87,29 @@ func (n Node) gres() string {
 		return fmt.Sprint("gpu:", gpus)
 	}
 	return "(null)"
+}
+
+func (n Node) usedGres() string {
+	if n.GPUs == nil {
+		return "(null)"
+	}
+	return fmt.Sprint("gpu:", n.GPUs.Used)
+}
+
+func (n Node) freeGres() string {
+	if n.GPUs == nil {
+		return "(null)"
+	}
+	return fmt.Sprint("gpu:", n.GPUs.Free)
+}
+
+func (n Node) isDown() bool { return n.State == ops.WorkerGone || n.State == ops.WorkerDown }
+
+func (n Node) reason() string {
+	if n.isDown() {
+		return cmp.Or(n.Reason, "Not responding")
+	}
+	return cmp.Or(n.Reason, "none")
 }
 
 func (n Node) megabytes() string { return strconv.FormatInt(n.Offers[task.Memory]>>20, 10) }
@@ -136,6 +159,10 @@ func NewSinfo(o Options, defaultFormat string) (s Sinfo, err error) {
 	switch {
 	case len(o.Args) > 0:
 		return s, fmt.Errorf("Unknown arguments: %.60s", strings.Join(o.Args, " "))
+	case o.Has("list-reasons") && o.Has("long"):
+		format = "%20E %12U %19H %6t %N"
+	case o.Has("list-reasons"):
+		format = "%20E %9u %19H %N"
 	case o.Has("Node") && o.Has("long"):
 		format = "%9N %.6D %.9P %.11T %4c %.8z %.6m %.8d %.6w %.8f %20E"
 	case o.Has("Node"):
@@ -166,7 +193,7 @@ func (s Sinfo) Format(c Cluster, now time.Time) string {
 			continue
 		}
 		all := c.group(partition)
-		if len(all.nodes) == 0 && !s.options.Has("Node") && !s.options.Has("nodes") && !s.options.Has("states") {
+		if len(all.nodes) == 0 && !slices.ContainsFunc([]string{"Node", "nodes", "states", "list-reasons", "dead"}, s.options.Has) {
 			rows = append(rows, all)
 		}
 		for _, n := range slices.DeleteFunc(all.nodes, s.omits) {
@@ -192,6 +219,9 @@ func (s Sinfo) Format(c Cluster, now time.Time) string {
 }
 
 func (s Sinfo) omits(n Node) bool {
+	if o := s.options; o.Has("list-reasons") && n.State == ops.WorkerAlive || o.Has("dead") && !n.isDown() || o.Has("responding") && n.isDown() {
+		return true
+	}
 	long, short := n.state()
 	states := splitList(strings.ToLower(strings.Join(s.options.List("states"), ",")))
 	return !allows(s.nodes, n.Name) || !allows(states, long) && !allows(states, short) && !allows(states, "all")
@@ -239,6 +269,7 @@ func sinfoFields() []field[nodeGroup] {
 			return fmt.Sprintf("%d/%d/%d/%d", a, i, o, a+i+o)
 		}
 	}
+	drainedBy := ofNode("Unknown", func(n Node) string { return cmp.Or(n.DrainedBy, "Unknown") })
 	fixed := constant[nodeGroup]
 	return []field[nodeGroup]{
 		{'P', "Partition", "PARTITION", func(g nodeGroup) string {
@@ -254,11 +285,16 @@ func sinfoFields() []field[nodeGroup] {
 		{'n', "NodeHost", "HOSTNAMES", ofNode("", func(n Node) string { return cmp.Or(n.Host, n.Name) })},
 		{'t', "StateCompact", "STATE", ofNode("n/a", func(n Node) string { _, short := n.state(); return short })},
 		{'T', "StateLong", "STATE", ofNode("n/a", func(n Node) string { long, _ := n.state(); return long })},
-		{'E', "Reason", "REASON", ofNode("none", func(n Node) string { return cmp.Or(n.Reason, "none") })},
+		{'E', "Reason", "REASON", ofNode("none", Node.reason)},
+		{'u', "User", "USER", drainedBy},
+		{'U', "UserLong", "USER", drainedBy},
+		{'H', "TimeStamp", "TIMESTAMP", ofNode("Unknown", func(n Node) string { return timeText(n.DrainedAt, "Unknown") })},
 		{'c', "CPUs", "CPUS", ofNode("0", func(n Node) string { return strconv.Itoa(n.Slots) })},
 		{'z', "SocketCoreThread", "S:C:T", ofNode("0:0:0", func(n Node) string { return fmt.Sprint(n.Slots, ":1:1") })},
 		{'m', "Memory", "MEMORY", ofNode("0", Node.megabytes)},
 		{'G', "Gres", "GRES", ofNode("(null)", Node.gres)},
+		{0, "GresUsed", "GRES_USED", ofNode("(null)", Node.usedGres)},
+		{0, "GresFree", "GRES_FREE", ofNode("(null)", Node.freeGres)},
 		{'f', "Features", "AVAIL_FEATURES", ofNode("(null)", Node.features)},
 		{'b', "features_act", "ACTIVE_FEATURES", ofNode("(null)", Node.features)},
 		{'C', "CPUsState", "CPUS(A/I/O/T)", usage(true)},

@@ -138,6 +138,7 @@ func (a *Array) Write(now time.Time) *Write {
 			return false
 		}
 		w.Parts = append(w.Parts, p)
+		a.chargeReport(p)
 		size += a.addResults(w, p)
 		return true
 	})

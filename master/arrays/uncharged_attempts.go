@@ -11,6 +11,7 @@ import (
 type countsRecord struct {
 	array.Counts
 	Uncharged uncharged.Counts `json:"uncharged,omitempty"`
+	usageTotals
 }
 
 func parseUncharged(data []byte) uncharged.Counts {
@@ -22,7 +23,7 @@ func parseUncharged(data []byte) uncharged.Counts {
 // encodeCounts returns the array's countsRecord. It first drops the attempts of finished elements.
 func (a *Array) encodeCounts() []byte {
 	a.uncharged = a.uncharged.Compact(func(first, last int) bool { return a.isFinished(array.Range{First: first, Last: last}) })
-	data, _ := json.Marshal(countsRecord{a.Counts(), a.uncharged}) // cannot fail for integer fields
+	data, _ := json.Marshal(countsRecord{a.Counts(), a.uncharged, a.totals}) // cannot fail for finite numbers
 	return data
 }
 

@@ -30,6 +30,9 @@ type Loss struct {
 
 	Blameless bool // the death does not count against the elements
 	MaxLost   int  // how many workers may die with an element before it is declared dead
+
+	From, Until time.Time // when the worker held the range; From is zero if unknown
+	Slots       int       // of the worker; 0 if unknown
 }
 
 // Died records that a worker died while it held a range. Once [Array.IsSettled] is true, the caller
@@ -41,7 +44,9 @@ func (a *Array) Died(l Loss) {
 	a.isFresh = false
 	unit := array.Unit{Range: l.Unit}
 	d := &death{left: l.Owed.Left(unit), owed: l.Owed.Unreported(unit), since: a.Saves()}
-	a.dead[l.Unit] = d
+	if a.dead[l.Unit] = d; d.left == l.Unit {
+		a.chargeLoss(l)
+	}
 	if d.begun = d.left.Last + 1; a.spec.AtMostOnce || l.Owed.Begun > 0 {
 		d.begun = l.Owed.Begun
 	}

@@ -201,6 +201,9 @@ func (b *Board) controlMove(verb string, u Unit, r *record, w *worker) (m Move, 
 		return m, true
 	}
 	m.From, m.LostAfter = w.name, cmp.Or(w.assigned[u].lostAfter, b.classes.of(r).toleranceOn(w))
+	if m.LostAfter > 0 || len(b.classes.of(r).footprint.others) > 0 {
+		m.Started = b.workers.assignedSince(w.name, u)
+	}
 	if (w.alive || b.workers.mustAwaitSession(w, u)) && w.reg.Cancels || !w.died && m.LostAfter > 0 {
 		m.Kind = CancelRunning
 	}

@@ -28,6 +28,8 @@ type Move struct {
 	Deaths  int   // workers that died with the task, including this one
 	Version int32 // the expected version of the assignment znode that is deleted
 
+	Allocation *task.Allocation // what the attempt whose worker died has occupied
+
 	Safeguards task.Safeguards // set if the move assigns the unit
 	Timeout    task.Duration   // see [task.Assignment].Timeout
 	LostAfter  task.Duration   // see [task.Assignment].LostAfter

@@ -22,6 +22,7 @@ type lostUnit struct {
 	assignmentKey
 	assignment task.Assignment
 	assignedAt time.Time
+	allocation *task.Allocation
 	version    int32      // the assignment's znode version
 	charged    int        // earlier attempts that count against the task's retries
 	cancelled  bool       // the worker had been ordered to stop the unit
@@ -214,6 +215,7 @@ func (b *Board) assignedRead(q Question, r *record, a Answer) {
 		b.recovery.addLost(lostUnit{
 			assignmentKey: assignmentKey{q.Unit, q.Worker}, assignment: a.Assignment, version: a.Version,
 			charged: a.Charged, cancelled: a.Cancelled, once: a.Spec.AtMostOnce, assignedAt: a.AssignedAt,
+			allocation: b.workers.lostAllocation(q.Worker, &a),
 		})
 	}
 }
@@ -268,8 +270,8 @@ func (p *planner) deregister(w *worker) {
 func (p *planner) recoverTask(l lostUnit, w *worker, r *record) Move {
 	b := p.b
 	m := Move{Kind: Requeue, Unit: l.unit, From: l.worker, Attempt: int(r.attempts) + 1, Charged: l.charged, Version: l.version}
-	if l.cancelled {
-		m.Kind, m.Deaths, m.Renamed = CancelLost, int(r.deaths), true
+	if m.Allocation = l.allocation; l.cancelled {
+		m.Kind, m.Deaths, m.Renamed, m.Started = CancelLost, int(r.deaths), true, l.assignment.Since
 		return m
 	}
 	m.Outcome, m.Started = w.excuse(r, l.outcome()), max(0, l.assignment.Started, l.assignedAt.UnixMilli())

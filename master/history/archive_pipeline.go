@@ -80,7 +80,7 @@ func (h *History) retireEarly(ctx context.Context, tasks []*finished) (rest []*f
 func (p *pipeline) sendBlock(ctx context.Context, tasks []*finished) (unsent []*finished) {
 	n := blockOf(tasks[0])
 	_, exists := slices.BinarySearch(p.h.blocks, n)
-	if exists || slices.ContainsFunc(tasks, func(t *finished) bool { return !t.move.Early || len(t.children) >= retireOps }) {
+	if exists || slices.ContainsFunc(tasks, func(t *finished) bool { return !t.move.Early || len(t.charges) > 0 || len(t.children) >= retireOps }) {
 		return tasks
 	}
 	block, path := task.ParseHistory(n, nil), task.HistoryBlockPath(n)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/ledger"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
@@ -28,6 +29,7 @@ type History struct {
 	term   *coordinator.Term
 	log    zerolog.Logger
 	limits Limits
+	ledger ledger.Writer
 
 	began, service time.Time // the term's start time on the local clock (began) and on ZooKeeper's clock (service)
 
@@ -53,7 +55,10 @@ type Limits struct {
 
 // New returns the History for a term that has just begun on session s.
 func New(s *coordinator.Session, term *coordinator.Term, log zerolog.Logger, keep Limits) *History {
-	return &History{s: s, term: term, log: log, limits: keep, began: time.Now(), service: term.Began(), protected: make(protectedBlocks)}
+	return &History{
+		s: s, term: term, log: log, limits: keep, ledger: ledger.Writer{Session: s, Term: term},
+		began: time.Now(), service: term.Began(), protected: make(protectedBlocks),
+	}
 }
 
 const (
@@ -172,10 +177,10 @@ func (h *History) retire(ctx context.Context, n task.Seq, tasks []*finished, out
 		}
 		b, now, err := h.retireBatch(ctx, n, tasks)
 		if err == nil {
-			err = h.term.Write(ctx, b.ops...)
+			err = h.writeCharged(ctx, chargesOf(tasks), b.ops)
 		}
 		refusal, refused := errors.AsType[*coordinator.MultiError](err)
-		aboutTask := refused && b.of[refusal.Index] != noTask
+		aboutTask := refused && refusal.Index < len(b.of) && b.of[refusal.Index] != noTask
 		switch {
 		case err == nil:
 			h.total = now
@@ -331,7 +336,9 @@ func (h *History) deleteSurplus(ctx context.Context, t *finished) error {
 			ops = append(ops, deleteOp(t.path+"/"+name))
 			return true
 		})
-		err := h.term.Write(ctx, ops...)
+		isKept := func(c charge) bool { return slices.Contains(t.children, c.child) }
+		err := h.writeCharged(ctx, slices.DeleteFunc(slices.Clone(t.charges), isKept), ops)
+		t.charges = slices.DeleteFunc(t.charges, func(c charge) bool { return !isKept(c) })
 		if _, refused := errors.AsType[*coordinator.MultiError](err); refused {
 			return nil // the caller's transaction will be rejected too, and the caller reports that failure
 		}

@@ -22,6 +22,7 @@ type finished struct {
 	attempt    []byte   // the data of the last attempt's znode
 	children   []string // names of the children to delete, with the status last
 	key        keys.Task
+	charges    []charge
 	isArray    bool
 	hasKeyNode bool    // see [task.HasKeyNode]
 	workflow   task.ID // the task itself if it is a workflow, or the workflow of which it is a step
@@ -149,6 +150,9 @@ func (h *History) readTask(ctx context.Context, f *finished, spec, attempt coord
 			}
 			f.record.Attempts, f.record.Last = n, task.ParseAttempt(data)
 		}
+	}
+	if err := h.readCharges(ctx, f, &parsed); err != nil {
+		return err
 	}
 	f.children = append(f.children, task.StatusName)
 	// The data variable holds the last attempt. Earlier attempts are assumed to have the same size.

@@ -31,6 +31,9 @@ type Part struct {
 	// later units; see [Pace].
 	Took task.Duration `json:"took,omitzero"`
 
+	// CPUs is the number of slots that each element occupied. It is set only for an exclusive array.
+	CPUs int `json:"cpus,omitempty"`
+
 	// CannotStart is true if the worker could not start an element's command, although another
 	// worker might. See [task.Safeguards].
 	CannotStart bool `json:"cannot_start,omitempty"`

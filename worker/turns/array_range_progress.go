@@ -26,6 +26,8 @@ type Assigned struct {
 
 	// MaxFails is the array's failure limit, or 0 if it has none.
 	MaxFails int
+
+	CPUs int // see [array.Part]
 }
 
 // path returns the path of the assignment.

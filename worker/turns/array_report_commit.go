@@ -222,7 +222,7 @@ func HandBack(instance string, u array.Unit) []coordinator.Op {
 
 // part merges the reports about one block of an array into an [array.Part].
 func part(reports []*report) array.Part {
-	p := array.Part{Worker: reports[0].turn.Instance}
+	p := array.Part{Worker: reports[0].turn.Instance, CPUs: reports[0].turn.CPUs}
 	for _, r := range reports {
 		p.Spans, p.CannotStart = append(p.Spans, r.spans...), p.CannotStart || r.cannotStart
 		for _, e := range r.ended {

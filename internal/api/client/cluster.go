@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
@@ -69,4 +70,24 @@ func (c *Client) SetLimit(ctx context.Context, name string, l task.Limit) error 
 // RemoveLimit implements [ops.Cluster].
 func (c *Client) RemoveLimit(ctx context.Context, name string) error {
 	return do(ctx, c, api.RemoveLimit, api.Name{Name: name})
+}
+
+// Nodes implements [ops.Cluster].
+func (c *Client) Nodes(ctx context.Context) ([]ops.Worker, error) {
+	out, err := call(ctx, c, api.ListNodes, api.None{})
+	if errors.Is(err, api.ErrNoRoute) { // a 1.1.0 master
+		return c.Workers(ctx)
+	}
+	return out.Workers, err
+}
+
+// RemoveNode implements [ops.Cluster].
+func (c *Client) RemoveNode(ctx context.Context, name string) error {
+	return do(ctx, c, api.RemoveNode, api.Name{Name: name})
+}
+
+// Usage implements [ops.Cluster].
+func (c *Client) Usage(ctx context.Context, q ops.UsageQuery) ([]ops.UsageTotal, error) {
+	out, err := call(ctx, c, api.GetUsage, q)
+	return out.Totals, err
 }

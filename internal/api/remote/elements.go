@@ -175,6 +175,9 @@ func nextGroups(todo []*report) (groups [][]*report, n int) {
 func (w *Worker) rangeOps(group []*report) (ops []coordinator.Op, _ array.Owed) {
 	first, positions := group[0], make([]int, len(group))
 	part := array.Part{Worker: w.instance, Results: make(map[int]task.Tail)}
+	if first.spec.Exclusive {
+		part.CPUs = w.registration.Slots
+	}
 	ops = make([]coordinator.Op, 1)
 	for i, r := range group {
 		letter, again := array.Waiting, task.Duration(0)

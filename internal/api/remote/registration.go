@@ -26,6 +26,7 @@ import (
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/store/nodes"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -182,10 +183,14 @@ func (v *Service) Register(ctx context.Context, c Caller, in api.WorkerRequest) 
 	if err := checkInstances(ctx, s, c.Token); err != nil {
 		return out, err
 	}
+	node, err := nodes.Get(ctx, s, in.Name)
+	if err != nil {
+		return out, err
+	}
 	out = api.WorkerLease{Instance: task.NewInstance(in.Name), TTL: cmp.Or(time.Duration(in.TTL), lease.DefaultTTL).Seconds()}
 	_, err = s.Commit(ctx,
 		coordinator.CreateOp(lease.Path(out.Instance), lease.Record{Token: c.Token, Seconds: out.TTL}.Encode(), coordinator.Persistent),
-		coordinator.CreateOp(task.AssignmentsPath(out.Instance), nil, coordinator.Persistent),
+		coordinator.CreateOp(task.AssignmentsPath(out.Instance), node.Drain(nil), coordinator.Persistent),
 		coordinator.CreateOp(task.WorkerPath(out.Instance), r.Encode(), coordinator.Persistent))
 	return out, err
 }

@@ -35,6 +35,17 @@ func (s *Server) routeCluster() {
 		workers, err := c.queue.Workers(ctx)
 		return api.Workers{Workers: workers}, err
 	})
+	handle(s, api.ListNodes, func(c *call, ctx context.Context, _ api.None) (api.Workers, error) {
+		nodes, err := c.queue.Nodes(ctx)
+		return api.Workers{Workers: nodes}, err
+	})
+	handle(s, api.RemoveNode, func(c *call, ctx context.Context, in api.Name) (api.None, error) {
+		return acknowledge(c.queue.RemoveNode(ctx, in.Name))
+	})
+	handle(s, api.GetUsage, func(c *call, ctx context.Context, in ops.UsageQuery) (api.UsageTotals, error) {
+		totals, err := c.queue.Usage(ctx, in)
+		return api.UsageTotals{Totals: totals}, err
+	})
 	handle(s, api.DrainWorker, func(c *call, ctx context.Context, in api.Named[task.Drain]) (api.Drained, error) {
 		workers, err := c.queue.Drain(ctx, in.Name, in.Body)
 		return api.Drained{Workers: workers}, err

@@ -16,6 +16,7 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/store/nodes"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -155,6 +156,10 @@ func (f *fixture) tryRoute(op api.Operation, target func(string) task.ID) string
 	}
 	if strings.HasPrefix(op.Path, "/v1/remote-workers/") {
 		s.name = f.register(`{"name":"r","handlers":["remote"]}`).instance
+	}
+	if op.Name == api.RemoveNode.Name {
+		ctx := f.t.Context()
+		must(0, nodes.Update(ctx, must(f.server.sessions.Session(ctx)), "alice", func(r *nodes.Record) { r.Reason = "broken" }))
 	}
 	id := target(cmp.Or(s.target, "done"))
 	seq, _ := id.Seq()

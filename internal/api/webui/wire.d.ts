@@ -549,6 +549,10 @@ export interface Unreachable {
   "reason": string;
 }
 
+export interface UsageTotals {
+  "totals": Array<OpsUsageTotal> | null;
+}
+
 export interface WaitRequest {
   "ids"?: Array<string | number> | null;
   "refs"?: Array<OpsRef>;
@@ -777,7 +781,7 @@ export interface DashboardLane {
   "bars": Array<DashboardBar> | null;
   "marks": Array<DashboardMark> | null;
   "rows": number;
-  "state": "alive" | "draining" | "drained" | "gone" | "unhealthy" | "suspect" | "quarantined";
+  "state": "alive" | "draining" | "drained" | "gone" | "down" | "unhealthy" | "suspect" | "quarantined";
   "worker": string;
 }
 
@@ -936,8 +940,11 @@ export interface DashboardWorkerRow {
   "commands"?: boolean;
   "deadline"?: string;
   "done": number;
+  "drained_at"?: string;
+  "drained_by"?: string;
   "enforces"?: Array<string>;
   "failed": number;
+  "gpus"?: OpsGPUCounts;
   "handlers"?: Array<string>;
   "host"?: string;
   "instance": string;
@@ -951,7 +958,7 @@ export interface DashboardWorkerRow {
   "runtime"?: string;
   "since"?: string;
   "slots": number;
-  "state": "alive" | "draining" | "drained" | "gone" | "unhealthy" | "suspect" | "quarantined";
+  "state": "alive" | "draining" | "drained" | "gone" | "down" | "unhealthy" | "suspect" | "quarantined";
   "tasks": Array<string> | null;
   "used": Record<string, number> | null;
   "version"?: string;
@@ -1026,6 +1033,7 @@ export interface OpsDetails {
   "can_retry": boolean;
   "command": string;
   "current"?: OpsCurrentRun;
+  "earlier"?: Array<TaskAttempt>;
   "elements"?: ArrayCounts;
   "elements_running"?: number;
   "ended"?: string;
@@ -1078,6 +1086,7 @@ export interface OpsElementList {
 export interface OpsElementOutput {
   "addr"?: string;
   "again"?: string | number;
+  "allocation"?: TaskAllocation;
   "artifacts"?: TaskArtifacts;
   "attempt": number;
   "charged"?: number;
@@ -1145,6 +1154,11 @@ export interface OpsFailureGroup {
   "how": string;
   "text"?: string;
   "variants"?: number;
+}
+
+export interface OpsGPUCounts {
+  "free": number;
+  "used": number;
 }
 
 export interface OpsJoinRequest {
@@ -1262,6 +1276,7 @@ export interface OpsRerun {
 export interface OpsRun {
   "addr"?: string;
   "again"?: string | number;
+  "allocation"?: TaskAllocation;
   "artifacts"?: TaskArtifacts;
   "attempt": number;
   "charged"?: number;
@@ -1369,6 +1384,7 @@ export interface OpsTask {
   "assigned"?: string;
   "attempts": number;
   "command": string;
+  "earlier"?: Array<TaskAttempt>;
   "elements"?: ArrayCounts;
   "elements_running"?: number;
   "ended"?: string;
@@ -1420,12 +1436,24 @@ export interface OpsTotals {
   "waiting": number;
 }
 
+export interface OpsUsageTotal {
+  "account"?: string;
+  "cpu_hours": number;
+  "gpu_hours": number;
+  "owner"?: string;
+  "period": string;
+  "queue"?: string;
+}
+
 export interface OpsWorker {
   "activity": string;
   "addr"?: string;
   "commands"?: boolean;
   "deadline"?: string;
+  "drained_at"?: string;
+  "drained_by"?: string;
   "enforces"?: Array<string>;
+  "gpus"?: OpsGPUCounts;
   "handlers"?: Array<string>;
   "host"?: string;
   "instance": string;
@@ -1438,7 +1466,7 @@ export interface OpsWorker {
   "runtime"?: string;
   "since"?: string;
   "slots": number;
-  "state": "alive" | "draining" | "drained" | "gone" | "unhealthy" | "suspect" | "quarantined";
+  "state": "alive" | "draining" | "drained" | "gone" | "down" | "unhealthy" | "suspect" | "quarantined";
   "tasks": Array<string> | null;
   "version"?: string;
 }
@@ -1539,6 +1567,15 @@ export interface TaskAfter {
   "task": string;
 }
 
+export interface TaskAllocation {
+  "cpus"?: number;
+  "mem"?: number;
+  "milligpus"?: number;
+  "nodes"?: number;
+  "other_nodes"?: string;
+  "timeout"?: string | number;
+}
+
 export interface TaskArray {
   "chosen"?: boolean;
   "count": number;
@@ -1567,6 +1604,7 @@ export interface TaskArtifacts {
 export interface TaskAttempt {
   "addr"?: string;
   "again"?: string | number;
+  "allocation"?: TaskAllocation;
   "artifacts"?: TaskArtifacts;
   "charged"?: number;
   "cpu_ms"?: number;
@@ -1614,6 +1652,7 @@ export interface TaskDebounce {
 export interface TaskDrain {
   "draining"?: boolean;
   "hand_back"?: string | number;
+  "reason"?: string;
 }
 
 export interface TaskEdit {
@@ -1811,7 +1850,9 @@ export type Get<Path> =
   Path extends `tokens` ? Tokens :
   Path extends `whoami` ? AuthToken :
   Path extends `audit` ? AuditEntries :
+  Path extends `nodes` ? Workers :
   Path extends `store` ? OpsStoreInfo :
   Path extends `tasks` ? OpsTaskList :
+  Path extends `usage` ? UsageTotals :
   Path extends `keys` ? OpsRef :
   any;

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/audit"
+	"github.com/mwqueue/mw/internal/store/nodes"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -188,7 +189,7 @@ func (r *Registry) Hosts(ctx context.Context) ([]HostStatus, error) {
 	return hosts, err
 }
 
-// Remove deletes a host. A server first loses its vote, so an interrupted call can be repeated.
+// Remove deletes a host and its node record. A server first loses its vote, so an interrupted call can be repeated.
 func (r *Registry) Remove(ctx context.Context, name string) error {
 	unknown := fmt.Errorf(`there is no host %.80q; "mw cluster ls" lists the hosts`, name)
 	if isInvalidName(name) {
@@ -206,6 +207,11 @@ func (r *Registry) Remove(ctx context.Context, name string) error {
 			v.removeMember(name)
 			ops = append(ops, v.save())
 		}
+		node, err := nodes.Get(ctx, v.s, name)
+		if err != nil {
+			return err
+		}
+		ops = append(ops, node.Deletion()...)
 		return r.commit(ctx, v.s, audit.Entry{Action: "cluster remove", Target: name}, ops...)
 	})
 	if errors.Is(err, coordinator.ErrNoNode) {

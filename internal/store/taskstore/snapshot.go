@@ -53,8 +53,9 @@ type Snapshot struct {
 	Ended   time.Time
 	EndZxid int64
 
-	LastNumber int       // the number of the last finished attempt
-	Attempts   []Attempt // oldest first; see [Parts]
+	LastNumber int            // the number of the last finished attempt
+	Attempts   []Attempt      // oldest first; see [Parts]
+	Earlier    []task.Attempt // see [task.Finished]
 
 	Counts   *array.Counts     // nil unless the task is an array with a finished element
 	Manifest []byte            // nil unless the task is a workflow whose steps have all been created

@@ -552,6 +552,10 @@ Unreachable = TypedDict("Unreachable", {
     "reason": 'str',
 })
 
+UsageTotals = TypedDict("UsageTotals", {
+    "totals": 'list[OpsUsageTotal] | None',
+})
+
 WaitRequest = TypedDict("WaitRequest", {
     "ids": NotRequired['list[str | int] | None'],
     "refs": NotRequired['list[OpsRef]'],
@@ -780,7 +784,7 @@ DashboardLane = TypedDict("DashboardLane", {
     "bars": 'list[DashboardBar] | None',
     "marks": 'list[DashboardMark] | None',
     "rows": 'int',
-    "state": 'Literal["alive", "draining", "drained", "gone", "unhealthy", "suspect", "quarantined"]',
+    "state": 'Literal["alive", "draining", "drained", "gone", "down", "unhealthy", "suspect", "quarantined"]',
     "worker": 'str',
 })
 
@@ -939,8 +943,11 @@ DashboardWorkerRow = TypedDict("DashboardWorkerRow", {
     "commands": NotRequired['bool'],
     "deadline": NotRequired['str'],
     "done": 'int',
+    "drained_at": NotRequired['str'],
+    "drained_by": NotRequired['str'],
     "enforces": NotRequired['list[str]'],
     "failed": 'int',
+    "gpus": NotRequired['OpsGPUCounts'],
     "handlers": NotRequired['list[str]'],
     "host": NotRequired['str'],
     "instance": 'str',
@@ -954,7 +961,7 @@ DashboardWorkerRow = TypedDict("DashboardWorkerRow", {
     "runtime": NotRequired['str'],
     "since": NotRequired['str'],
     "slots": 'int',
-    "state": 'Literal["alive", "draining", "drained", "gone", "unhealthy", "suspect", "quarantined"]',
+    "state": 'Literal["alive", "draining", "drained", "gone", "down", "unhealthy", "suspect", "quarantined"]',
     "tasks": 'list[str] | None',
     "used": 'dict[str, int] | None',
     "version": NotRequired['str'],
@@ -1029,6 +1036,7 @@ OpsDetails = TypedDict("OpsDetails", {
     "can_retry": 'bool',
     "command": 'str',
     "current": NotRequired['OpsCurrentRun'],
+    "earlier": NotRequired['list[TaskAttempt]'],
     "elements": NotRequired['ArrayCounts'],
     "elements_running": NotRequired['int'],
     "ended": NotRequired['str'],
@@ -1081,6 +1089,7 @@ OpsElementList = TypedDict("OpsElementList", {
 OpsElementOutput = TypedDict("OpsElementOutput", {
     "addr": NotRequired['str'],
     "again": NotRequired['str | float'],
+    "allocation": NotRequired['TaskAllocation'],
     "artifacts": NotRequired['TaskArtifacts'],
     "attempt": 'int',
     "charged": NotRequired['int'],
@@ -1148,6 +1157,11 @@ OpsFailureGroup = TypedDict("OpsFailureGroup", {
     "how": 'str',
     "text": NotRequired['str'],
     "variants": NotRequired['int'],
+})
+
+OpsGPUCounts = TypedDict("OpsGPUCounts", {
+    "free": 'float',
+    "used": 'float',
 })
 
 OpsJoinRequest = TypedDict("OpsJoinRequest", {
@@ -1265,6 +1279,7 @@ OpsRerun = TypedDict("OpsRerun", {
 OpsRun = TypedDict("OpsRun", {
     "addr": NotRequired['str'],
     "again": NotRequired['str | float'],
+    "allocation": NotRequired['TaskAllocation'],
     "artifacts": NotRequired['TaskArtifacts'],
     "attempt": 'int',
     "charged": NotRequired['int'],
@@ -1372,6 +1387,7 @@ OpsTask = TypedDict("OpsTask", {
     "assigned": NotRequired['str'],
     "attempts": 'int',
     "command": 'str',
+    "earlier": NotRequired['list[TaskAttempt]'],
     "elements": NotRequired['ArrayCounts'],
     "elements_running": NotRequired['int'],
     "ended": NotRequired['str'],
@@ -1423,12 +1439,24 @@ OpsTotals = TypedDict("OpsTotals", {
     "waiting": 'int',
 })
 
+OpsUsageTotal = TypedDict("OpsUsageTotal", {
+    "account": NotRequired['str'],
+    "cpu_hours": 'float',
+    "gpu_hours": 'float',
+    "owner": NotRequired['str'],
+    "period": 'str',
+    "queue": NotRequired['str'],
+})
+
 OpsWorker = TypedDict("OpsWorker", {
     "activity": 'str',
     "addr": NotRequired['str'],
     "commands": NotRequired['bool'],
     "deadline": NotRequired['str'],
+    "drained_at": NotRequired['str'],
+    "drained_by": NotRequired['str'],
     "enforces": NotRequired['list[str]'],
+    "gpus": NotRequired['OpsGPUCounts'],
     "handlers": NotRequired['list[str]'],
     "host": NotRequired['str'],
     "instance": 'str',
@@ -1441,7 +1469,7 @@ OpsWorker = TypedDict("OpsWorker", {
     "runtime": NotRequired['str'],
     "since": NotRequired['str'],
     "slots": 'int',
-    "state": 'Literal["alive", "draining", "drained", "gone", "unhealthy", "suspect", "quarantined"]',
+    "state": 'Literal["alive", "draining", "drained", "gone", "down", "unhealthy", "suspect", "quarantined"]',
     "tasks": 'list[str] | None',
     "version": NotRequired['str'],
 })
@@ -1542,6 +1570,15 @@ TaskAfter = TypedDict("TaskAfter", {
     "task": 'str',
 })
 
+TaskAllocation = TypedDict("TaskAllocation", {
+    "cpus": NotRequired['int'],
+    "mem": NotRequired['int'],
+    "milligpus": NotRequired['int'],
+    "nodes": NotRequired['int'],
+    "other_nodes": NotRequired['str'],
+    "timeout": NotRequired['str | float'],
+})
+
 TaskArray = TypedDict("TaskArray", {
     "chosen": NotRequired['bool'],
     "count": 'int',
@@ -1570,6 +1607,7 @@ TaskArtifacts = TypedDict("TaskArtifacts", {
 TaskAttempt = TypedDict("TaskAttempt", {
     "addr": NotRequired['str'],
     "again": NotRequired['str | float'],
+    "allocation": NotRequired['TaskAllocation'],
     "artifacts": NotRequired['TaskArtifacts'],
     "charged": NotRequired['int'],
     "cpu_ms": NotRequired['int'],
@@ -1617,6 +1655,7 @@ TaskDebounce = TypedDict("TaskDebounce", {
 TaskDrain = TypedDict("TaskDrain", {
     "draining": NotRequired['bool'],
     "hand_back": NotRequired['str | float'],
+    "reason": NotRequired['str'],
 })
 
 TaskEdit = TypedDict("TaskEdit", {

@@ -19,7 +19,7 @@ func DrainCommand() *cli.Command {
 		UsageText: "mw drain [flags] WORKER",
 		Description: `The worker finishes its current tasks and gets no new tasks until you run
 "mw undrain". It stays registered, and "mw workers" shows when it is idle.
-Restarting a worker clears the drain.
+Restarting a worker clears the drain, unless the drain has a --reason.
 
 WORKER is either a worker name, which selects all instances with that name, or a
 single instance, such as w1-3f9a21c7. The affected instances are printed.
@@ -31,12 +31,14 @@ restarted; they end in the state "lost".
 
 Examples:
    mw drain w1
+   mw drain --reason 'bad GPU' w1
    mw drain --deadline 10m w1`,
 		Flags: append([]cli.Flag{
 			&cli.DurationFlag{Name: "deadline", Usage: "after `D`, stop the remaining tasks and restart them on other workers", DefaultText: "no deadline"},
+			&cli.StringFlag{Name: "reason", Usage: "record `TEXT` as the reason, and keep the drain across restarts"},
 		}, cmdline.ServiceFlags()...),
 		Action: func(c *cli.Context) error {
-			d := task.Drain{Draining: true, HandBack: task.Duration(c.Duration("deadline"))}
+			d := task.Drain{Draining: true, HandBack: task.Duration(c.Duration("deadline")), Reason: c.String("reason")}
 			if c.IsSet("deadline") && d.HandBack <= 0 {
 				return cmdline.Usagef(c, "--deadline is %s, must be greater than 0", c.Duration("deadline"))
 			}

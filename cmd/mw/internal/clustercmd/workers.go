@@ -3,10 +3,14 @@
 package clustercmd
 
 import (
+	"slices"
+
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/syntax/hostlist"
 	"github.com/urfave/cli/v2"
 )
 
@@ -15,7 +19,7 @@ func WorkersCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "workers",
 		Usage:     "list workers",
-		UsageText: "mw workers [flags]",
+		UsageText: "mw workers [flags]\n   mw workers rm NAME…",
 		Description: `Lists the registered workers with their slots and assigned tasks. A worker can
 have more assigned tasks than slots.
 
@@ -34,17 +38,52 @@ The states are:
    draining      received a stop signal; finishes its tasks, then exits
    drained       gets no new tasks until you run "mw undrain"
    gone          has disappeared; its tasks are about to be reassigned
+   down          has stopped or died; listed with --all until it is removed
 
 Examples:
    mw workers
    mw workers -o json | jq '.[] | {name, tasks}'`,
-		Flags: cmdline.GlobalFlags(),
-		Action: connect.ListAction(func(c *cli.Context, client ops.Queue) error {
-			workers, err := client.Workers(c.Context)
-			if err != nil {
+		Flags: append([]cli.Flag{&cli.BoolFlag{Name: "all", Usage: "also list the nodes that are down"}}, cmdline.GlobalFlags()...),
+		Subcommands: []*cli.Command{{
+			Name: "rm", Usage: "remove nodes that are down", UsageText: "mw workers rm [flags] NAME…",
+			Description: "Deletes the records of nodes that are down, including their drains. A node is\nlisted again when its worker starts.",
+			Flags:       cmdline.ServiceFlags(),
+			Action:      removeNodes,
+		}},
+		Action: connect.ListAction(printWorkers),
+	}
+}
+
+func printWorkers(c *cli.Context, client ops.Queue) error {
+	nodes, err := client.Nodes(c.Context)
+	if err != nil {
+		return err
+	}
+	var down []string
+	nodes = slices.DeleteFunc(nodes, func(w ops.Worker) bool {
+		isHidden := w.State == ops.WorkerDown && !c.Bool("all")
+		if isHidden {
+			down = append(down, w.Name)
+		}
+		return isHidden
+	})
+	err = view.WorkerListing(nodes).Print(c)
+	if err == nil && len(down) > 0 && cmdline.IsTableOutput(c) {
+		console.Notef(`down: %s; see "mw workers --all"`, console.Abbreviate(hostlist.Compress(down), 200))
+	}
+	return err
+}
+
+func removeNodes(c *cli.Context) error {
+	if !c.Args().Present() {
+		return cmdline.Usagef(c, `missing node name; "mw workers --all" lists the nodes`)
+	}
+	return connect.WithClient(c, func(client ops.Queue) error {
+		for _, name := range c.Args().Slice() {
+			if err := client.RemoveNode(c.Context, name); err != nil {
 				return err
 			}
-			return view.WorkerListing(workers).Print(c)
-		}),
-	}
+		}
+		return nil
+	})
 }

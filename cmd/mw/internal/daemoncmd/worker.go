@@ -126,6 +126,7 @@ Examples:
 
 func WorkerConfig(c *cli.Context) (worker.Config, error) {
 	cfg := worker.Config{
+		Node:        true,
 		Name:        c.String("name"),
 		Slots:       c.Int("slots"),
 		Listen:      c.String("listen"),

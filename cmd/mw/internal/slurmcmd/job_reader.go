@@ -1,6 +1,7 @@
 package slurmcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -41,8 +42,9 @@ type jobReader struct {
 	since           time.Time
 	searchesHistory bool
 
-	readsStarts bool // read the start times of running tasks, which takes one request for each
-	found       int  // the number of the filter's IDs that name a task
+	readsStarts  bool // read the start times of running tasks, which takes one request for each
+	readsEarlier bool // add a row for each earlier attempt
+	found        int  // the number of the filter's IDs that name a task
 
 	workers func() ([]ops.Worker, error)
 }
@@ -74,13 +76,17 @@ func (r *jobReader) read() (jobs []slurm.Job, err error) {
 	}
 	rows := make([][]slurm.Job, len(targets))
 	if err := inParallel(len(targets), func(i int) (err error) {
-		rows[i], err = r.rowsOf(targets[i])
+		if rows[i], err = r.rowsOf(targets[i]); err != nil || !r.readsEarlier || len(rows[i]) == 0 {
+			return err
+		}
+		earlier, err := r.earlierRows(targets[i])
+		rows[i] = append(earlier, rows[i]...)
 		return err
 	}); err != nil {
 		return nil, err
 	}
 	jobs = slices.DeleteFunc(slices.Concat(rows...), func(j slurm.Job) bool { return !r.filter.Matches(j) })
-	if err := r.addPartitions(jobs); err != nil {
+	if err := cmp.Or(r.addPartitions(jobs), r.addNodeSlots(jobs)); err != nil {
 		return nil, err
 	}
 	return jobs, r.addBlockers(jobs)
@@ -208,7 +214,7 @@ func (r *jobReader) otherNodes(t ops.Task) (names []string, err error) {
 	workers, err := r.workers()
 	for _, w := range workers {
 		if w.Instance != t.Worker && slices.Contains(w.Tasks, t.ID) {
-			names = append(names, w.Name)
+			names = append(names, w.NodeName())
 		}
 	}
 	return names, err

@@ -18,19 +18,22 @@ names. Each started job has a second row, ID.batch, with its peak memory.
 Filters: --jobs, --user, --allusers, --name, --partition, --state, --accounts,
    --nodelist, --starttime, --endtime
 Output: --format, --brief, --allocations, --array, --noheader, --parsable,
-   --parsable2, --delimiter
+   --parsable2, --delimiter, --duplicates (every attempt), --helpformat
 
 Example:
    mw slurm sacct --jobs 42 --format JobID,State,ExitCode,Elapsed,MaxRSS`
 
 func sacct(c *cli.Context, o slurm.Options) error {
+	if o.Has("helpformat") {
+		return write(c, slurm.SacctFieldNames())
+	}
 	s, err := slurm.NewSacct(o, login(), os.Getenv("SACCT_FORMAT"), time.Now())
 	if err != nil {
 		return err
 	}
 	return connect.WithClient(c, func(q ops.Queue) error {
 		r := newJobReader(c.Context, q, s.Filter)
-		r.since, r.searchesHistory, r.readsStarts = s.From, true, true
+		r.since, r.searchesHistory, r.readsStarts, r.readsEarlier = s.From, true, true, o.Has("duplicates")
 		jobs, err := r.read()
 		if err != nil {
 			return err
@@ -39,9 +42,9 @@ func sacct(c *cli.Context, o slurm.Options) error {
 	})
 }
 
-const accountsHelp = `mw accepts every account, and has no accounting database. For tools that test an
+const accountsHelp = `mw accepts every account, and has no list of accounts. For tools that test an
 account, this command lists the value of SBATCH_ACCOUNT and the accounts of the
-user's recent jobs. "mw owner" shows usage and fair share.`
+user's recent jobs. "mw usage" shows CPU and GPU hours.`
 
 // listAccounts returns the action of sacctmgr or sshare.
 func listAccounts(parse func(o slurm.Options, me string) (slurm.Associations, error)) func(*cli.Context, slurm.Options) error {

@@ -27,7 +27,7 @@ const scontrolHelp = `These commands are supported:
    hold JOBS, release JOBS
    requeue JOBS                  stop running jobs and start them again
    update JobId=JOB KEY=VALUE…   set TimeLimit, Partition, Nice or StartTime
-   update NodeName=NAMES State=DRAIN, or State=RESUME
+   update NodeName=NAMES State=DRAIN Reason=TEXT, or State=RESUME
    ping
 
 Example:
@@ -181,9 +181,13 @@ func updateNodes(c *cli.Context, settings map[string]string) error {
 	if err != nil || state == "" {
 		return cmp.Or(err, errors.New("mw can change only the state of a node: use State=DRAIN or State=RESUME"))
 	}
+	var drain task.Drain
+	if state == "drain" {
+		drain = task.Drain{Draining: true, Reason: cmp.Or(settings["reason"], "drained with scontrol")}
+	}
 	return connect.WithClient(c, func(q ops.Queue) error {
 		for _, name := range names {
-			if _, err := q.Drain(c.Context, name, task.Drain{Draining: state == "drain"}); err != nil {
+			if _, err := q.Drain(c.Context, name, drain); err != nil {
 				return err
 			}
 		}

@@ -17,10 +17,12 @@ import (
 const sinfoHelp = `Lists queues as partitions, and workers as nodes. A node's CPUs are the worker's
 slots, and its features are the worker's labels.
 
-Filters: --partition, --nodes, --states
-Output: --format, --Format, --long, --Node, --summarize, --noheader
+Filters: --partition, --nodes, --states, --dead, --responding
+Output: --format, --Format, --long, --Node, --summarize, --noheader,
+   --list-reasons
 
-Example:
+Examples:
+   mw slurm sinfo --Format NodeList,Gres,GresUsed,GresFree
    mw slurm sinfo --format '%P %c %m %G'`
 
 func sinfo(c *cli.Context, o slurm.Options) error {
@@ -38,7 +40,7 @@ func sinfo(c *cli.Context, o slurm.Options) error {
 }
 
 func readCluster(ctx context.Context, q ops.Queue) (c slurm.Cluster, err error) {
-	workers, err := q.Workers(ctx)
+	workers, err := q.Nodes(ctx)
 	if err != nil {
 		return c, err
 	}
@@ -50,6 +52,7 @@ func readCluster(ctx context.Context, q ops.Queue) (c slurm.Cluster, err error) 
 		demands[t.ID] = t.Spec.Demand()
 	}
 	for _, w := range workers {
+		w.Name = w.NodeName()
 		n := slurm.Node{Worker: w}
 		for _, name := range w.Tasks {
 			id, _, _ := strings.Cut(string(name), ".")
