@@ -18,6 +18,7 @@ func cloneSpec(s task.Spec) task.Spec {
 	s.Env = maps.Clone(s.Env)
 	s.Secrets = maps.Clone(s.Secrets)
 	s.Labels = maps.Clone(s.Labels)
+	s.SkipOn = slices.Clone(s.SkipOn)
 	s.On = maps.Clone(s.On)
 	s.RetryOn = slices.Clone(s.RetryOn)
 	s.FailOn = slices.Clone(s.FailOn)

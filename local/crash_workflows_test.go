@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -51,6 +52,26 @@ func cancelWorkflow(ctx context.Context, _ *scenario, c *submit.Client) error {
 		return err
 	}
 	return expectSteps(ctx, c, w, "endless", 2, task.StatusCancelled)
+}
+
+// timeOutWorkflow runs a workflow with conditions and an allowed failure until its timeout starts the finally step.
+func timeOutWorkflow(ctx context.Context, _ *scenario, c *submit.Client) error {
+	afterFirst := []task.StepAfter{{Step: 0}}
+	spec, err := workflow.Prepare(task.Spec{Key: "rules", Timeout: task.Duration(2 * time.Minute), Workflow: &task.Workflow{Plan: []task.Step{
+		{Name: "optional", Spec: task.Spec{Handler: "take a second", Timeout: task.Duration(time.Millisecond), AllowFailure: true}},
+		{Name: "yes", Spec: task.Spec{Name: "needed", Handler: "succeed", If: `"failed" in states`}, After: afterFirst},
+		{Name: "no", Spec: task.Spec{Handler: "succeed", If: `"done" in states`}, After: afterFirst},
+		{Name: "gate", Spec: task.Spec{Handler: "succeed", Held: true}},
+		{Name: "clean", Spec: task.Spec{Name: "needed", Handler: "succeed", Finally: true, If: `steps.no.state == "skipped"`}},
+	}}})
+	if err != nil {
+		return err
+	}
+	w, err := c.Submit(ctx, spec)
+	if err != nil {
+		return err
+	}
+	return errors.Join(expectStatus(ctx, w, task.StatusExpired), expectTasks(ctx, c, "needed", 2, task.StatusDone))
 }
 
 // resumeWorkflow resumes a workflow in which an array has timed out, with a longer timeout.

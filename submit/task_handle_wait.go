@@ -332,7 +332,7 @@ func (r Result) Explain() string {
 		}
 		return fmt.Sprintf("%s was cancelled", r.ID)
 	case task.StatusExpired:
-		return fmt.Sprintf("%s expired: it did not finish before its deadline", r.ID)
+		return fmt.Sprintf("%s expired: %s", r.ID, r.expiryCause())
 	case task.StatusSkipped:
 		return fmt.Sprintf("%s was skipped: %s", r.ID, r.Last.Error)
 	case task.StatusLost:
@@ -341,6 +341,13 @@ func (r Result) Explain() string {
 		return fmt.Sprintf("%s is dead: too many workers died while running it, most recently %s", r.ID, r.Last.Worker)
 	}
 	return fmt.Sprintf("%s has the unknown status %q", r.ID, string(r.Status))
+}
+
+func (r Result) expiryCause() string {
+	if isWorkflow := len(r.Last.Steps) > 0; isWorkflow && r.Last.Error != "" {
+		return r.Last.Error
+	}
+	return "it did not finish before its deadline"
 }
 
 // explainElements reports how many elements of a failed array failed. It returns "" for any other

@@ -195,6 +195,9 @@ type Spec struct {
 	If    string `json:"if,omitempty"`
 	IfMet bool   `json:"if_met,omitempty"`
 
+	// SkipOn lists the exit codes with which a step skips itself, as if its condition were false.
+	SkipOn ExitCodes `json:"skip_on,omitempty"`
+
 	// AllowFailure makes a step's failure count as a success for its dependents and its workflow.
 	AllowFailure bool `json:"allow_failure,omitempty"`
 

@@ -52,6 +52,7 @@ func (s *Spec) isSimple() bool {
 		!s.Unique &&
 		s.Interpreter == "" &&
 		s.If == "" &&
+		s.SkipOn == nil &&
 		!s.AllowFailure &&
 		!s.Finally &&
 		s.MaxMemory == 0 &&

@@ -20,7 +20,8 @@ func (s *Spec) usesStepRules() bool {
 	if s.Workflow != nil && slices.ContainsFunc(s.Workflow.Plan, func(step Step) bool { return step.Spec.usesStepRules() }) {
 		return true
 	}
-	return s.If != "" || s.AllowFailure || s.Finally || s.EachJobs != 0 || s.EachMaxFails != 0 || s.WorkflowTimeout != 0
+	return s.If != "" || len(s.SkipOn) > 0 || s.AllowFailure || s.Finally ||
+		s.EachJobs != 0 || s.EachMaxFails != 0 || s.WorkflowTimeout != 0
 }
 
 func (s *Spec) validateStepRules() error {
@@ -29,6 +30,10 @@ func (s *Spec) validateStepRules() error {
 		return fmt.Errorf("task: spec: if has %d bytes, but at most %d are allowed: decide in an earlier step", len(s.If), maxCondition)
 	case !isRunnable && (s.If != "" || s.AllowFailure || s.Finally):
 		return errors.New("task: spec: if, allow_failure and finally are only allowed for commands and handlers")
+	case len(s.SkipOn) > 0 && (!isRunnable || s.Handler != "" || s.Array != nil || s.AwaitsItems()):
+		return errors.New("task: spec: skip-on is only allowed for a command that is not an array")
+	case s.SkipOn.Has(0):
+		return errors.New("task: spec: skip-on cannot contain 0, which means success")
 	case s.EachJobs < 0 || s.EachMaxFails < 0:
 		return errors.New("task: spec: jobs and max-fails must not be negative")
 	case s.WorkflowTimeout < 0:
@@ -36,5 +41,5 @@ func (s *Spec) validateStepRules() error {
 	case s.WorkflowTimeout > 0 && s.Workflow == nil:
 		return errors.New("task: spec: workflow_timeout is only allowed for workflows")
 	}
-	return nil
+	return s.SkipOn.validate()
 }

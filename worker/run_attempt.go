@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"strconv"
 	"sync/atomic"
@@ -117,7 +118,16 @@ func (a *attempt) conclude(r task.Attempt) (task.Attempt, task.Status) {
 		r.Charged = a.charged
 		return r, ""
 	}
+	if a.skipsItself(&r) {
+		r.Outcome, r.SkippedFor, r.Error = task.OutcomeSkipped, a.id(), fmt.Sprintf("its exit code %d is listed in skip-on", r.Exit)
+		return r, task.StatusSkipped
+	}
 	return spec.Conclude(r, max(a.ordinal()-a.assigned.Declined, a.charged+1), a.charged, rand.Float64())
+}
+
+// skipsItself reports whether the command itself has exited with a code in [task.Spec].SkipOn.
+func (a *attempt) skipsItself(r *task.Attempt) bool {
+	return r.Outcome == task.OutcomeFailed && a.fault == nil && r.Error+r.Signal == "" && a.spec.SkipOn.Has(r.Exit)
 }
 
 // grace returns the time between SIGTERM and SIGKILL for the attempt's command.

@@ -94,7 +94,7 @@ func (h *healthTracker) observe(a *attempt, r *task.Attempt) {
 
 // isWorkersFailure reports whether the attempt has failed in a way that the worker may have caused.
 func isWorkersFailure(a *attempt, r *task.Attempt) bool {
-	return r.Outcome == task.OutcomeFailed && a.fault == nil && r.Exit != task.ExitAgain && !r.Permanent
+	return r.Outcome == task.OutcomeFailed && a.fault == nil && r.Exit != task.ExitAgain && !r.Permanent && !a.skipsItself(r)
 }
 
 // failureText describes a failed attempt in one line.

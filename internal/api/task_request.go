@@ -53,6 +53,7 @@ type TaskRequest struct {
 	AfterEach   List `json:"after-each,omitempty" doc:"Start each element of an array after the element with the same number in this array has succeeded."`
 
 	If           string `json:"if,omitempty" doc:"In a workflow, run the step only if this expression over params, steps and states is true."`
+	SkipOn       List   `json:"skip-on,omitempty" doc:"In a workflow, skip the step if its command exits with one of these codes."`
 	AllowFailure bool   `json:"allow-failure,omitempty" doc:"In a workflow, a failure of this step neither skips its dependents nor fails the workflow."`
 	Finally      bool   `json:"finally,omitempty" doc:"In a workflow, run the step after all other steps, even after a failure, a cancellation or a timeout."`
 

@@ -87,6 +87,9 @@ func (w *Worker) readSharedInputs(ctx context.Context, j *job, ahead int) (*shar
 			}
 		}
 		exists, err := w.readResult(ctx, reader, a, &r, blobstore.MaxValue-size)
+		if j.spec.Finally && a.If == task.IfAny && dependency.IsPermanent(err) { // A lost result must not prevent a cleanup.
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -77,8 +77,8 @@ func (c *call) parseStep(ctx context.Context, request api.TaskRequest, steps map
 	if m.Spec, m.Elements, err = request.Spec(); err != nil {
 		return m, nil, invalid(err)
 	}
-	if steps == nil && (request.If != "" || request.AllowFailure || request.Finally) {
-		return m, nil, invalidf(`"if", "allow-failure" and "finally" are only allowed for the steps of a workflow`)
+	if steps == nil && (request.If != "" || len(request.SkipOn) > 0 || request.AllowFailure || request.Finally) {
+		return m, nil, invalidf(`"if", "skip-on", "allow-failure" and "finally" are only allowed for the steps of a workflow`)
 	}
 	existing, within, err := request.Dependencies(steps)
 	if err != nil {

@@ -515,6 +515,7 @@ export interface TaskRequest {
   "secret"?: Record<string, string | number | boolean>;
   "shell"?: string;
   "signal"?: string;
+  "skip-on"?: string | number | boolean | Array<string | number | boolean>;
   "stdin"?: string | Record<string, any>;
   "successor"?: boolean;
   "timeout"?: string | number;
@@ -1777,6 +1778,7 @@ export interface TaskSpec {
   "shell"?: string;
   "signal"?: TaskSignal;
   "singleton"?: boolean;
+  "skip_on"?: Array<string>;
   "stdin"?: string | Record<string, any>;
   "step"?: string;
   "step_of"?: string;

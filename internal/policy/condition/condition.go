@@ -55,7 +55,7 @@ type Condition struct {
 func Compile(text string) (*Condition, error) {
 	tree, err := parser.Parse(text)
 	if err != nil {
-		return nil, firstLine(err)
+		return nil, withoutExcerpt(err)
 	}
 	c, err := inspect(tree.Node)
 	if err != nil {
@@ -63,7 +63,7 @@ func Compile(text string) (*Condition, error) {
 	}
 	// The option expr.AsBool would turn nil, such as a missing JSON field, into false.
 	if c.program, err = expr.Compile(text, expr.Env(Facts{})); err != nil {
-		return nil, fmt.Errorf("%w; %s", firstLine(err), usage)
+		return nil, fmt.Errorf("%w; %s", withoutExcerpt(err), usage)
 	}
 	if kind := c.program.Node().Type().Kind(); kind != reflect.Bool && kind != reflect.Interface {
 		return nil, fmt.Errorf("expected bool, but got %s; %s", kind, usage)
@@ -80,7 +80,7 @@ func (c *Condition) Evaluate(f Facts) (bool, error) {
 	}
 	value, err := expr.Run(c.program, f)
 	if err != nil {
-		return false, firstLine(err)
+		return false, withoutExcerpt(err)
 	}
 	isTrue, ok := value.(bool)
 	if !ok {
@@ -106,10 +106,10 @@ func (c *Condition) checkNames(f Facts) error {
 	return nil
 }
 
-// firstLine removes the source excerpt from an error of the expression library.
-func firstLine(err error) error {
-	line, _, _ := strings.Cut(err.Error(), "\n")
-	return fmt.Errorf("%.200s", line)
+// withoutExcerpt removes the source excerpt from an error of the expression library.
+func withoutExcerpt(err error) error {
+	message, _, _ := strings.Cut(err.Error(), "\n | ")
+	return fmt.Errorf("%.200s", strings.Join(strings.Fields(message), " "))
 }
 
 // CheckPlan returns an error if a condition in a valid workflow could never be evaluated.

@@ -108,6 +108,10 @@ var Table = []Option{{
 	Help:  "run the step only if `EXPR` is true; it can use params.NAME, steps.NAME.state, steps.NAME.result and states",
 	Field: Field{"If", Private}, Use: NoFlag | NoPython, parse: parseCondition,
 }, {
+	Name: "skip-on", Type: Ranges, Group: Dependencies, Example: "99", Capability: "step_rules",
+	Help:  "if the step's command exits with one of these `CODES`, treat the step as if its condition were false",
+	Field: Field{"SkipOn", Public | RawText}, Use: Command | NoFlag | NoPython, parse: parseExitCodes,
+}, {
 	Name: "allow-failure", Type: Switch, Group: Dependencies, Example: "true", Capability: "step_rules",
 	Help:  "if the step fails, run its dependents anyway, and do not fail the workflow",
 	Field: Field{"AllowFailure", Public}, Use: NoFlag | NoPython,

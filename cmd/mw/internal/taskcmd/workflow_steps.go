@@ -99,7 +99,7 @@ func stepDetails(s ops.Step) string {
 	var parts []string
 	switch t := s.Task; {
 	case t.Last.SkippedFor != "" && t.Last.SkippedFor == t.ID:
-		parts = append(parts, "its condition is false")
+		parts = append(parts, console.Abbreviate(t.Last.Error, 80))
 	case t.Last.SkippedFor != "" && t.Elements != nil:
 		parts = append(parts, view.ElementsText(t)+" because of "+t.Last.SkippedFor.Short())
 	case t.Last.SkippedFor != "":
@@ -158,7 +158,7 @@ func showStepLogs(c *cli.Context, client ops.Queue, steps []ops.Step, out *logOu
 	code := 0
 	for _, s := range steps {
 		t := s.Task
-		hasRun := t.Attempts > 0 && t.Last.SkippedFor == "" || t.Group == ops.GroupActive || t.Elements != nil || t.State == ops.StateDeleted
+		hasRun := t.Attempts > 0 && (t.Last.SkippedFor == "" || t.Last.Worker != "") || t.Group == ops.GroupActive || t.Elements != nil || t.State == ops.StateDeleted
 		if !hasRun && (!c.Bool("follow") || !t.Ended.IsZero()) {
 			continue
 		}

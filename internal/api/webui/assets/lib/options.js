@@ -13,6 +13,7 @@ export const copiedOptions = {
   'priority': 'priority',
   'shell': 'interpreter',
   'if': 'if',
+  'skip-on': 'skip_on',
   'allow-failure': 'allow_failure',
   'finally': 'finally',
   'max-mem': 'max_mem',
