@@ -21,6 +21,7 @@ type classKey struct {
 	variant    uint8 // see [classTable.intern]
 	isManaged  bool  // see managedTable
 	isWorkflow bool
+	undecided  bool // the condition has not been evaluated
 	isHook     bool // see [Board.Hooks]
 	queueName  string
 	ownerName  string
@@ -35,7 +36,8 @@ type classKey struct {
 
 func classKeyOf(s task.Spec) classKey {
 	k := classKey{priority: int8(s.Urgency()), isArray: s.Array != nil, isHook: s.HookOf != "", queueName: s.QueueName(), ownerName: ownerOf(&s), needs: s.Demand().Key()}
-	k.isWorkflow, k.isManaged = s.Workflow != nil, s.Workflow != nil || s.AwaitsItems() || s.AwaitsCondition()
+	k.undecided = s.AwaitsCondition()
+	k.isWorkflow, k.isManaged = s.Workflow != nil, s.Workflow != nil || s.AwaitsItems() || k.undecided
 	k.depth = int8(min(max(0, s.Depth), task.MaxDepth))
 	if s.Nodes > 1 && s.Array == nil {
 		k.nodes = s.Nodes

@@ -91,10 +91,10 @@ func (t *managedTable) reset() {
 }
 
 // enqueueManaged requests a job for a managed task, unless the task is held or blocked. Nothing delays
-// a workflow that must stop.
+// a workflow that must stop. A hold does not delay a condition, so that an unneeded step awaits no approval.
 func (b *Board) enqueueManaged(u Unit, r *record, isBlocked bool) {
 	m := b.managed.get(u)
-	isHeld := m.stop == "" && (b.directives.holds[u].held || b.bulk.blocks(u))
+	isHeld := m.stop == "" && (b.directives.holds[u].held && !b.classes.of(r).undecided || b.bulk.blocks(u))
 	if m.isDue = b.leading && !isHeld && (m.stop != "" || !isBlocked); m.isDue {
 		b.managed.due = append(b.managed.due, u)
 	}

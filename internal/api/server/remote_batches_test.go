@@ -232,6 +232,15 @@ func TestLongRemoteDependenciesAndLargeValues(t *testing.T) {
 	if got, want := result(workflow.Tasks["sum"].ID), "sum pad=0,1:3,2:2000,3:70000"; got != want {
 		t.Errorf("the last step received %q, want %q", got, want)
 	}
+
+	r = f.expect(201, "", "alice", "POST /v1/workflows", `{"timeout":"1h","tasks":{
+		"lint":{"script":"false\ntrue","allow-failure":true},
+		"next":{"handler":"list","after":"lint"},
+		"clean":{"handler":"list","finally":true,"if":"steps.lint.state == 'failed'"}}}`)
+	must(0, json.Unmarshal([]byte(r.text), &workflow))
+	for _, id := range []task.ID{workflow.ID, workflow.Tasks["next"].ID, workflow.Tasks["clean"].ID} {
+		w.ended(api.Job{Task: id}, "done")
+	}
 }
 
 func TestLongRemoteLimitsWithoutStore(t *testing.T) {

@@ -250,7 +250,7 @@ func clearUnsealed(s *task.Spec) {
 func copiedOptions(string) string {
 	code := header + "// copiedOptions maps each option that a copy of a task keeps to its field in a spec.\nexport const copiedOptions = {\n"
 	for _, o := range Table {
-		if o.Field.Name != "" && !o.Field.Is(FirstRun) && !o.Is(Local) {
+		if o.Field.Name != "" && !o.Field.Is(FirstRun) && !o.Is(Local) && o.Group != Dependencies { // A copy is not a step.
 			field, _, _ := strings.Cut(structField(o.Field).Tag.Get("json"), ",")
 			code += fmt.Sprintf("  '%s': '%s',\n", o.Name, field)
 		}
