@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/master/schedule"
 	"github.com/mwqueue/mw/task"
 )
@@ -97,7 +98,7 @@ func (c *cronRunner) send(ctx context.Context, apply func(*schedule.Book)) {
 // [schedule.Book].
 func (c *cronRunner) execute(ctx context.Context, step schedule.Step) func(*schedule.Book) {
 	if step.Kind == schedule.Look {
-		ended, err := c.endOf(ctx, step.Task)
+		ended, err := c.endOfRuns(ctx, step.Record.Runs())
 		return func(b *schedule.Book) {
 			if err != nil {
 				b.Done(step, "", c.clock.now(), err)
@@ -117,8 +118,7 @@ func (c *cronRunner) execute(ctx context.Context, step schedule.Step) func(*sche
 	case schedule.Name:
 		state, made, err = c.recordTask(ctx, step)
 	case schedule.Cancel:
-		request := task.Spec{Control: task.ControlCancel, Task: step.Task}
-		_, err = c.multi(ctx, coordinator.CreateOp(task.PathPrefix, request.Encode(), coordinator.Sequential))
+		err = c.cancelRuns(ctx, step.Record.Runs())
 	}
 	return func(b *schedule.Book) {
 		if state != nil && b.Has(step.Name) { // skip a schedule that was deleted while the step ran
@@ -245,6 +245,30 @@ func (c *cronRunner) findByZxid(ctx context.Context, zxid int64) (task.ID, error
 		}
 	}
 	return "", nil
+}
+
+// cancelRuns cancels the unfinished runs. It starts with the newest, so that no queued run starts in between.
+func (c *cronRunner) cancelRuns(ctx context.Context, runs []task.ID) error {
+	runs, err := lookup.TrimFinished(ctx, c.s, runs)
+	for i := len(runs) - 1; i >= 0 && err == nil; i-- {
+		request := task.Spec{Control: task.ControlCancel, Task: runs[i]}
+		_, err = c.multi(ctx, coordinator.CreateOp(task.PathPrefix, request.Encode(), coordinator.Sequential))
+	}
+	return err
+}
+
+// endOfRuns returns when the last of the runs finished, or the zero time if any run is unfinished.
+func (c *cronRunner) endOfRuns(ctx context.Context, runs []task.ID) (last time.Time, err error) {
+	for _, id := range slices.Backward(runs) {
+		ended, err := c.endOf(ctx, id)
+		if err != nil || ended.IsZero() {
+			return time.Time{}, err
+		}
+		if ended.After(last) {
+			last = ended
+		}
+	}
+	return last, nil
 }
 
 // endOf returns when a task finished, or the zero time if it has not. A deleted task counts as

@@ -122,3 +122,19 @@ func TestScheduleReplacesItsLastTask(t *testing.T) {
 		}
 	})
 }
+
+// The overlap policy applies to earlier runs, although the most recent run has been deleted.
+func TestScheduleOverlapCoversEarlierRuns(t *testing.T) {
+	for overlap, want := range map[string]string{"skip": "[0]", "queue": "[0]", "replace": "[0 10 11]"} {
+		inBubble(t, func(q *cluster, _ *faultyLink) {
+			q.leads(q.master(inMemory))
+			began := time.Now()
+			q.submit(1, "true")
+			q.schedule("s", `{"cron":"@every 10s","overlap":"`+overlap+`","spec":"true","task":"task-0000000099","earlier":"0"}`)
+			time.Sleep(15 * time.Second)
+			if got := fmt.Sprint(q.times(began)); got != want {
+				t.Errorf("%s: tasks were created after %s seconds, want %s", overlap, got, want)
+			}
+		})
+	}
+}

@@ -19,7 +19,7 @@ var errLongSeries = errors.New("submit: too many debounced submits of this key a
 // return the holder instead, "joins" is true.
 //
 // The holder can start at any moment. That is safe, because the master decides whether it is replaced.
-func (sub *submission) follow(ctx context.Context, s *coordinator.Session, v snapshot, holder task.ID) (joins bool, _ snapshot, err error) {
+func (sub *submission) follow(ctx context.Context, s *coordinator.Session, v snapshot, holder foundTask) (joins bool, _ snapshot, err error) {
 	spec := *sub.b.debounced
 	d := task.Debounce{Replace: spec.Debounce.Replace, MaxDelay: spec.Debounce.MaxDelay, By: sub.b.submitID}
 	series, err := readSeries(ctx, s, holder)
@@ -32,7 +32,7 @@ func (sub *submission) follow(ctx context.Context, s *coordinator.Session, v sna
 		switch {
 		case err != nil:
 			return false, v, err
-		case !d.Replace && series[len(series)-1].ID == holder && (!started || len(series) > 1):
+		case !d.Replace && series[len(series)-1].ID == holder.id && (!started || len(series) > 1):
 			return true, v, nil
 		case len(series) > task.MaxFollows:
 			return false, v, errLongSeries
@@ -53,17 +53,40 @@ func (sub *submission) follow(ctx context.Context, s *coordinator.Session, v sna
 }
 
 // readSeries returns the unfinished tasks among a key's last holder and the tasks that it follows, oldest first.
-func readSeries(ctx context.Context, s *coordinator.Session, holder task.ID) ([]Task, error) {
-	if holder == "" {
+func readSeries(ctx context.Context, s *coordinator.Session, holder foundTask) ([]Task, error) {
+	if holder.id == "" {
 		return nil, nil
 	}
-	series, err := readTasks(ctx, s, []task.ID{holder}, nil)
-	if err == nil && len(series) == 1 && series[0].Spec.Debounce != nil {
+	series, err := readTasks(ctx, s, []task.ID{holder.id}, nil)
+	follows := holder.follows.IDs()
+	if len(series) == 1 && series[0].Spec.Debounce != nil { // older clients do not copy the list to the key
+		follows = series[0].Spec.Debounce.Follows
+	}
+	if err == nil && len(follows) > 0 {
 		var earlier []Task
-		earlier, err = readTasks(ctx, s, series[0].Spec.Debounce.Follows, nil)
+		earlier, err = readTasks(ctx, s, follows, nil)
 		series = append(earlier, series...)
 	}
 	return slices.DeleteFunc(series, func(t Task) bool { return !t.Ended.IsZero() }), err
+}
+
+// revertToUnfinished replaces each finished holder of a key with the newest unfinished task that it followed.
+// Cancelling a successor therefore does not free the key of a running task.
+func revertToUnfinished(ctx context.Context, s *coordinator.Session, holders map[string]foundTask) error {
+	for key, holder := range holders {
+		if holder.follows == "" || holder.expires.IsZero() {
+			continue
+		}
+		series, err := readSeries(ctx, s, holder)
+		if err != nil {
+			return err
+		}
+		if len(series) > 0 {
+			t := series[len(series)-1]
+			holders[key] = foundTask{id: t.ID, spec: task.DigestSpec(t.Spec.Encode()), submitID: holder.submitID}
+		}
+	}
+	return nil
 }
 
 // hasStarted reports whether any part of an unfinished task may have run before this call, and will not run

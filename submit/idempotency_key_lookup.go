@@ -36,7 +36,7 @@ func (x *taskIndex) readKey(ctx context.Context, s *coordinator.Session, key str
 			return n, nil
 		}
 		if n.task, err = x.taskOf(ctx, s, key, k, in); err != nil || n.task != (foundTask{}) {
-			n.task.submitID = k.By
+			n.task.submitID, n.task.follows = k.By, k.Follows
 			return n, err
 		}
 		// No task was found. Repeat the lookup if the key znode changed in the meantime; otherwise
@@ -133,8 +133,9 @@ type searchResult struct {
 
 type foundTask struct {
 	id       task.ID
-	spec     string // digest of the spec; empty if unknown, as for a manually created key znode
-	submitID string // ID of the submit that created the task; empty if unknown
+	spec     string      // digest of the spec; empty if unknown, as for a manually created key znode
+	submitID string      // ID of the submit that created the task; empty if unknown
+	follows  task.IDList // see [task.Key]
 
 	// The "expires" field is the time from which the key can be reused for another task. It is zero
 	// if no expiry is set yet.

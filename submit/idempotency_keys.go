@@ -49,11 +49,13 @@ func (sub *submission) findKeys(ctx context.Context, s *coordinator.Session) ([]
 	tasks, v, err := sub.tasksWithKeys(ctx, s)
 	if err == nil && sub.b.debounced != nil {
 		var joins bool
-		if joins, v, err = sub.follow(ctx, s, v, tasks[sub.b.keys[0]].id); !joins {
+		if joins, v, err = sub.follow(ctx, s, v, tasks[sub.b.keys[0]]); !joins {
 			clear(tasks)
 		}
 	} else if err == nil {
-		v, err = sub.dropExpired(ctx, s, v, tasks)
+		if err = revertToUnfinished(ctx, s, tasks); err == nil {
+			v, err = sub.dropExpired(ctx, s, v, tasks)
+		}
 	}
 	if err != nil {
 		return nil, snapshot{}, err
@@ -346,7 +348,11 @@ func (c *Client) TaskWithKey(ctx context.Context, key string) (task.ID, error) {
 			return ErrNoTask
 		}
 		node, err := c.index.readKey(ctx, s, caller.ScopedKey(ctx, key), *in)
-		if id = node.task.id; err == nil && id == "" {
+		holders := map[string]foundTask{key: node.task}
+		if err == nil {
+			err = revertToUnfinished(ctx, s, holders)
+		}
+		if id = holders[key].id; err == nil && id == "" {
 			err = ErrNoTask
 		}
 		return err

@@ -310,7 +310,7 @@ func (c *Client) readDependencies(ctx context.Context, s *coordinator.Session, o
 	for _, a := range o.Task.Spec.After {
 		ids = append(ids, a.Task)
 	}
-	return c.readUnfinished(ctx, s, o, ids)
+	return c.readUnfinished(ctx, s, o, append(ids, o.Task.Spec.Behind.IDs()...))
 }
 
 // readUnfinished stores the unfinished tasks among ids in o.After, as described for readDependencies.

@@ -104,7 +104,7 @@ func (c *Client) Resubmit(ctx context.Context, original, spec task.Spec, e Eleme
 }
 
 // checkOverlap reports whether the schedule of a retry forbids overlapping runs. If so, it returns an
-// error while the schedule's last task is unfinished.
+// error while a run of the schedule is unfinished.
 func (c *Client) checkOverlap(ctx context.Context, retry task.Spec) (exclusive bool, err error) {
 	if retry.Schedule == "" {
 		return false, nil
@@ -115,8 +115,11 @@ func (c *Client) checkOverlap(ctx context.Context, retry task.Spec) (exclusive b
 		return false, nil
 	case err == nil && who.Verified && s.Owner() != retry.Owner && s.Owner() != who.Name: // the name has passed to another owner
 		return false, nil
-	case err == nil && s.Overlap != "" && s.Last.ID != "" && s.Last.Ended.IsZero():
-		err = conflictError(fmt.Sprintf("%s has not ended, and the schedule %s allows no overlap", s.Last.ID, s.Name))
+	case err == nil && s.Overlap != "":
+		var pending []task.ID
+		if _, pending, err = c.pendingRuns(ctx, s.Name); len(pending) > 0 {
+			err = conflictError(fmt.Sprintf("%s has not ended, and the schedule %s allows no overlap", pending[0], s.Name))
+		}
 	}
 	return s.Overlap != "", err
 }

@@ -4,17 +4,79 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/timetable"
 )
 
+// An ExtraRun describes a run of a schedule that a client submits.
+type ExtraRun struct {
+	At     time.Time         // the scheduled time; default: the present
+	Params map[string]string // overrides parameters of the schedule's workflow
+	Queue  bool              // wait for unfinished runs instead of failing
+}
+
+// SubmitExtraRun submits a schedule's task without jitter. If the schedule has an overlap policy and an unfinished
+// run, the error is a *[RunningError], unless run.Queue is set.
+func (c *Client) SubmitExtraRun(ctx context.Context, s Schedule, run ExtraRun) (*Handle, error) {
+	if run.At.IsZero() {
+		run.At = time.Now().Truncate(time.Second)
+	}
+	spec, err := s.specAt(run.At)
+	if err == nil && len(run.Params) > 0 {
+		spec, err = c.overrideParams(ctx, spec, run.Params)
+	}
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("submit: run schedule %s: %w", s.Name, err)
+	case s.Overlap == "":
+		return c.submitBehind(ctx, spec, nil)
+	}
+	for {
+		newest, pending, err := c.pendingRuns(ctx, s.Name)
+		switch {
+		case err != nil:
+			return nil, fmt.Errorf("submit: run schedule %s: %w", s.Name, err)
+		case len(pending) > 0 && !run.Queue, len(pending) >= task.MaxAfter:
+			return nil, &RunningError{s.Name, pending[0]}
+		}
+		// The key lets only one of several concurrent clients follow the newest run. The other clients
+		// record the winner, in case its client has died, and try again.
+		spec.Key, spec.Unique = "mw:run:"+s.Name+":"+string(newest), true
+		h, err := c.submitBehind(ctx, spec, pending)
+		if used, ok := errors.AsType[*KeyUsedError](err); ok {
+			err = c.recordRun(ctx, s.Name, used.Task)
+		} else if err == nil && !h.joined {
+			return h, nil
+		}
+		if err != nil {
+			return h, err
+		}
+	}
+}
+
 // SubmitRun submits a schedule's task for the given scheduled time, without jitter. The task becomes
 // the schedule's most recent task. If the "after" parameter is set, the task waits until that task has
-// finished. SubmitRun does not check the overlap policy.
+// finished. Unlike [Client.SubmitExtraRun], SubmitRun does not check the overlap policy.
 func (c *Client) SubmitRun(ctx context.Context, s Schedule, at time.Time, after task.ID) (*Handle, error) {
+	spec, err := s.specAt(at)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("submit: run schedule %s: %w", s.Name, err)
+	case after == "":
+		return c.submitBehind(ctx, spec, nil)
+	}
+	return c.submitBehind(ctx, spec, []task.ID{after})
+}
+
+// specAt returns the spec of the run for a scheduled time, without jitter.
+func (s Schedule) specAt(at time.Time) (task.Spec, error) {
 	if table, err := timetable.Parse(s.Cron, s.Zone); err == nil {
 		at = at.In(table.Zone())
 	}
@@ -24,31 +86,77 @@ func (c *Client) SubmitRun(ctx context.Context, s Schedule, at time.Time, after 
 	if unknown := spec.Unknown(task.Words()); err == nil && len(unknown) > 0 {
 		err = errors.New(task.UnknownText("this mw", unknown))
 	}
-	if err != nil {
-		return nil, fmt.Errorf("submit: run schedule %s: %w", s.Name, err)
-	}
-	if after != "" {
-		chained := spec
-		chained.After = append(chained.After, task.After{Task: after, If: task.IfAny})
-		if spec, err = c.renewSeal(ctx, chained, spec); err != nil {
-			return nil, fmt.Errorf("submit: run schedule %s: %w", s.Name, err)
-		}
-	}
-	h, err := c.Submit(caller.Inheriting(ctx), spec)
-	if err != nil {
-		return nil, err
-	}
-	return h, c.recordRun(ctx, s.Name, h.id)
+	return spec, err
 }
 
-// recordRun makes a task the most recent task of a schedule, so that the overlap policy applies to it.
-func (c *Client) recordRun(ctx context.Context, schedule string, id task.ID) error {
-	_, _, err := c.SetSchedule(ctx, schedule, func(s *task.Schedule, exists bool) error {
-		if !exists {
-			return ErrNoSchedule
+// overrideParams changes the parameters of a run, and keeps its valid seals valid.
+func (c *Client) overrideParams(ctx context.Context, spec task.Spec, params map[string]string) (task.Spec, error) {
+	changed, err := workflow.OverrideParams(spec, params)
+	if err != nil || spec.Seal == "" {
+		return changed, err
+	}
+	key, err := c.ensureSealKey(ctx)
+	if errors.Is(err, coordinator.ErrNoAuth) {
+		return spec, errors.New("the schedule has a verified owner, so changing its parameters requires a token")
+	}
+	return key.Amend(changed, spec), err
+}
+
+// submitBehind submits and records a run that waits for the given runs, which must be sorted oldest first.
+// Waiting for the newest run is not enough, because cancelling that run ends it immediately.
+func (c *Client) submitBehind(ctx context.Context, spec task.Spec, runs []task.ID) (h *Handle, err error) {
+	if last := len(runs) - 1; last >= 0 {
+		chained := spec
+		chained.After = append(slices.Clip(spec.After), task.After{Task: runs[last], If: task.IfAny})
+		chained.Behind = task.NewIDList(runs[:last]...)
+		if spec, err = c.renewSeal(ctx, chained, spec); err != nil {
+			return nil, fmt.Errorf("submit: run schedule %s: %w", spec.Schedule, err)
 		}
-		s.Task = id
-		return nil
+	}
+	if h, err = c.Submit(caller.Inheriting(ctx), spec); err != nil {
+		return nil, err
+	}
+	return h, c.recordRun(ctx, spec.Schedule, h.id)
+}
+
+// pendingRuns returns a schedule's most recent run, and its runs from the first to the last unfinished run.
+func (c *Client) pendingRuns(ctx context.Context, name string) (newest task.ID, pending []task.ID, err error) {
+	err = c.withSession(ctx, func(s *coordinator.Session) error {
+		data, _, err := s.Get(ctx, task.SchedulePath(name))
+		if err != nil {
+			return err
+		}
+		record, _ := task.ParseSchedule(data) // an invalid schedule can still have runs
+		newest = record.Task
+		pending, err = lookup.TrimFinished(ctx, s, record.Runs())
+		return err
+	})
+	if errors.Is(err, coordinator.ErrNoNode) {
+		err = ErrNoSchedule
+	}
+	return newest, pending, err
+}
+
+// recordRun adds a task to the runs of a schedule, so that the overlap policy applies to it.
+func (c *Client) recordRun(ctx context.Context, schedule string, id task.ID) error {
+	_, _, err := c.SetSchedule(ctx, schedule, func(record *task.Schedule, exists bool) error {
+		runs := record.Runs()
+		switch {
+		case !exists:
+			return ErrNoSchedule
+		case slices.Contains(runs, id):
+			return nil
+		case record.Overlap == "":
+			runs = nil
+		}
+		return c.withSession(ctx, func(s *coordinator.Session) error {
+			pending, err := lookup.TrimFinished(ctx, s, runs)
+			pending = append(slices.Clone(pending), id)
+			slices.SortFunc(pending, task.CompareIDs) // another client may have recorded a newer run
+			last := len(pending) - 1
+			record.Task, record.Earlier = pending[last], task.NewIDList(pending[:last]...)
+			return err
+		})
 	})
 	if errors.Is(err, ErrNoSchedule) { // the schedule was deleted in the meantime
 		return nil

@@ -275,7 +275,7 @@ func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
 	return nil
 }
 
-// A RunningError reports that a schedule's last task is unfinished and the schedule has an overlap
+// A RunningError reports that a run of a schedule is unfinished and the schedule has an overlap
 // policy.
 type RunningError struct {
 	Schedule string
@@ -287,14 +287,11 @@ func (e *RunningError) Error() string {
 }
 
 // RunSchedule submits the schedule's task immediately, in addition to its regular runs. If the
-// schedule has an overlap policy and its last task is unfinished, the error is a *[RunningError].
+// schedule has an overlap policy and an unfinished run, the error is a *[RunningError].
 func (c *Client) RunSchedule(ctx context.Context, name string) (*Handle, error) {
 	s, err := c.Schedule(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	if s.Overlap != "" && s.Last.ID != "" && s.Last.Ended.IsZero() {
-		return nil, &RunningError{name, s.Last.ID}
-	}
-	return c.SubmitRun(ctx, s, time.Now().Truncate(time.Second), "")
+	return c.SubmitExtraRun(ctx, s, ExtraRun{})
 }

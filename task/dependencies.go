@@ -90,14 +90,16 @@ func (s *Spec) validateHeldWith() error {
 	return nil
 }
 
-// Before returns all of the task's dependencies: the entries of s.After, the tasks that a debounced
+// Before returns all of the task's dependencies: the entries of s.After and s.Behind, the tasks that a debounced
 // task follows, and s.HeldWith if it is set.
 func (s Spec) Before() []After {
+	earlier := s.Behind.IDs()
 	if s.Debounce != nil {
-		s.After = s.After[:len(s.After):len(s.After)]
-		for _, id := range s.Debounce.Follows {
-			s.After = append(s.After, After{Task: id, If: IfAny})
-		}
+		earlier = append(earlier, s.Debounce.Follows...)
+	}
+	s.After = s.After[:len(s.After):len(s.After)]
+	for _, id := range earlier {
+		s.After = append(s.After, After{Task: id, If: IfAny})
 	}
 	if s.HeldWith == "" {
 		return s.After

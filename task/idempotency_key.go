@@ -1,6 +1,7 @@
 package task
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -23,6 +24,10 @@ type Key struct {
 	// By is a random token that identifies the submit call. After a lost reply, a client uses it to
 	// distinguish its own task from another client's task with the same key.
 	By string `json:"by,omitempty"`
+
+	// Follows is a copy of the task's [Debounce].Follows. The key is in use while any of these tasks is
+	// unfinished, even if the task itself was cancelled.
+	Follows IDList `json:"follows,omitempty"`
 }
 
 // maxKeyText is the length of the longest idempotency key that is stored in [Key].Key.
@@ -33,6 +38,11 @@ func NewKey(key string, data []byte) Key {
 	k := Key{Key: key, Spec: DigestSpec(data)}
 	if len(key) > maxKeyText {
 		k.Key = ""
+	}
+	if bytes.Contains(data, []byte(`"follows"`)) {
+		if spec, _ := ParseSpec(data); spec.Debounce != nil {
+			k.Follows = NewIDList(spec.Debounce.Follows...)
+		}
 	}
 	return k
 }

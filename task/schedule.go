@@ -36,6 +36,10 @@ type Schedule struct {
 	Task    ID        `json:"task,omitempty"`   // the most recently submitted task; briefly empty after each submit
 	Skipped time.Time `json:"skipped,omitzero"` // the latest due time that was skipped because of the Overlap or Missed policy
 	Error   string    `json:"error,omitempty"`  // why no task could be submitted for the due time in the Last field
+
+	// Earlier lists the runs before Task that may be unfinished, oldest first. Clients maintain it when
+	// they queue runs, and the Overlap policy applies to all of them.
+	Earlier IDList `json:"earlier,omitempty"`
 }
 
 // The values of [Schedule].Overlap. By default, the tasks run concurrently.
@@ -100,7 +104,7 @@ func (s Schedule) Validate() error {
 
 // Update encodes s for [ParseSchedule], preserving any unknown fields of the old data.
 func (s Schedule) Update(old []byte) []byte {
-	return updateJSON(old, s, "cron", "zone", "spec", "overlap", "missed", "jitter", "paused", "last", "task", "skipped", "error")
+	return updateJSON(old, s, "cron", "zone", "spec", "overlap", "missed", "jitter", "paused", "last", "task", "skipped", "error", "earlier")
 }
 
 // TaskOf returns the encoded spec for one run of the schedule. The argument is the schedule's name,

@@ -31,6 +31,14 @@ func (s Schedule) RunAt(name string, at time.Time) []byte {
 	return updateJSON(data, run)
 }
 
+// Runs returns the tasks to which the Overlap policy applies, oldest first.
+func (s Schedule) Runs() []ID {
+	if s.Task == "" {
+		return nil
+	}
+	return append(s.Earlier.IDs(), s.Task)
+}
+
 // validateRuns checks the jitter, and that every run can create the steps of the given spec.
 func (s Schedule) validateRuns(spec Spec) error {
 	switch {

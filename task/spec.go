@@ -132,6 +132,10 @@ type Spec struct {
 	// finishes without meeting its condition, this task ends as [StatusSkipped].
 	After []After `json:"after,omitempty"`
 
+	// Behind lists further tasks that must finish first, in any state. They pass no results or files.
+	// A queued run of a schedule lists the runs before its predecessor. Older masters ignore it.
+	Behind IDList `json:"behind,omitempty"`
+
 	// Held makes the task wait until it is released; see [ParseHeld].
 	Held bool `json:"held,omitempty"`
 

@@ -33,6 +33,7 @@ func (s *Spec) isSimple() bool {
 		s.Schedule == "" &&
 		s.HookOf == "" &&
 		s.ScheduledAt.IsZero() &&
+		s.Behind == "" &&
 		s.StepOf == "" &&
 		s.Step == "" &&
 		s.HeldWith == "" &&
@@ -82,6 +83,7 @@ func (s *Spec) isSimple() bool {
 func (s *Spec) clearFirstRun() {
 	s.Debounce = nil
 	s.IfMet = false
+	s.Behind = ""
 	s.HeldWith = ""
 	s.RetryRemaining = false
 	s.Held = false

@@ -21,7 +21,10 @@ func (w *Worker) writeEndedOutput(ctx context.Context, a *attempt) error {
 	if err != nil && !isPermanent(err) {
 		return fmt.Errorf("read the output of %s: %w", a.spec.HookOf, err)
 	}
-	text := endedOutput(a.spec.HookOf, last, found)
+	if found {
+		a.endedCause = readFailureCause(ctx, w.dependencyReader(a).Reader, a.spec.HookOf, last)
+	}
+	text := endedOutput(a.spec.HookOf, last, found, a.endedCause.elements...)
 	if w.isFunction(&a.spec) {
 		a.endedText = string(text)
 		return nil
@@ -33,9 +36,9 @@ func (w *Worker) writeEndedOutput(ctx context.Context, a *attempt) error {
 	return a.runAs().Own(a.endedOutput)
 }
 
-// endedOutput returns the stored tails of the last attempt's stdout and stderr, followed by a line
+// endedOutput returns the stored tails of the last attempt's stdout and stderr, followed by the notes and a line
 // that describes how the task ended. The result is never empty.
-func endedOutput(id task.ID, last task.Attempt, found bool) []byte {
+func endedOutput(id task.ID, last task.Attempt, found bool, notes ...string) []byte {
 	var b bytes.Buffer
 	for _, s := range []struct {
 		name string
@@ -49,6 +52,9 @@ func endedOutput(id task.ID, last task.Attempt, found bool) []byte {
 		if len(s.tail) > 0 && !bytes.HasSuffix(s.tail, []byte("\n")) {
 			b.WriteByte('\n')
 		}
+	}
+	for _, note := range notes {
+		fmt.Fprintf(&b, "mw: %s\n", note)
 	}
 	fmt.Fprintf(&b, "mw: task %s: %s\n", id.Short(), endingText(id, last, found))
 	return b.Bytes()

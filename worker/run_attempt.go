@@ -76,6 +76,7 @@ type attempt struct {
 
 	endedOutput string // for a hook, the file with the output of the task that triggered it
 	endedText   string // replaces that file if the hook is a Go handler
+	endedCause  failureCause
 
 	results *scratch // directory of the result file; nil for Go handlers, which use Task.SetResult
 	result  string   // path of the result file

@@ -270,7 +270,7 @@ func withGracePeriod(live context.Context, grace time.Duration) (ctx context.Con
 // workingDir returns the command's working directory: the directory in the spec, or else a scratch
 // directory.
 func (w *Worker) workingDir(a *attempt) (dir string, s *scratch, err error) {
-	if a.spec.Dir == "" {
+	if a.spec.Dir == "" || a.hookLacksDir() {
 		if s, err = w.dir.takeScratch(a.runAs()); err != nil {
 			return "", nil, err
 		}

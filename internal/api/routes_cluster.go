@@ -98,7 +98,7 @@ var (
 		Name: "resumeSchedule", Method: "POST", Path: "/v1/schedules/{name}/resume", Role: auth.User, OwnSchedule: true,
 		Summary: "Resume a paused schedule",
 	}
-	RunSchedule = Call[Name, ops.Ref]{
+	RunSchedule = Call[Named[ExtraRun], ops.Ref]{
 		Name: "runSchedule", Method: "POST", Path: "/v1/schedules/{name}/run", Role: auth.User, OwnSchedule: true, Once: true, Receipt: true, Status: http.StatusCreated,
 		Summary: "Submit a schedule's task immediately",
 	}
@@ -229,4 +229,9 @@ type Tokens struct {
 // A NewToken holds the secret of a new token. It cannot be read again.
 type NewToken struct {
 	Token string `json:"token"` // The bearer token. It cannot be read again.
+}
+
+// An ExtraRun holds the settings of a run that is started by hand.
+type ExtraRun struct {
+	Params map[string]Text `json:"params,omitempty" doc:"Values that override the workflow's parameters in this run."`
 }

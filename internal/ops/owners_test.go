@@ -41,7 +41,7 @@ func TestOwnership(t *testing.T) {
 	wantOwner("control request", must(q.RequestCancel(bob, must(q.Submit(alice, forged)))).ID, "bob")
 
 	must(q.PutSchedule(alice, "s", task.Schedule{Cron: "0 0 1 1 *", Spec: task.Inline(forged.Encode())}))
-	wantOwner("run of a schedule", must(q.RunSchedule(bob, "s")).ID, "alice")
+	wantOwner("run of a schedule", must(q.RunSchedule(bob, "s", nil)).ID, "alice")
 
 	broken.Store(true)
 	for _, owner := range []string{"alice", ""} {
@@ -116,7 +116,7 @@ func TestLongEveryChangeIsAudited(t *testing.T) {
 	ok(q.Reschedule(ctx, "s", ops.Timing{Cron: "0 0 2 1 *"}))
 	ok(q.PauseSchedule(ctx, "s", 0))
 	ok(q.ResumeSchedule(ctx, "s"))
-	must(q.RunSchedule(ctx, "s"))
+	must(q.RunSchedule(ctx, "s", nil))
 	ok(q.DeleteSchedule(ctx, "s"))
 
 	var got []string

@@ -150,7 +150,7 @@ type Schedules interface {
 	Reschedule(ctx context.Context, name string, t Timing) error
 	PauseSchedule(ctx context.Context, name string, duration time.Duration) error
 	ResumeSchedule(ctx context.Context, name string) error
-	RunSchedule(ctx context.Context, name string) (Ref, error)
+	RunSchedule(ctx context.Context, name string, params map[string]string) (Ref, error)
 	Backfill(ctx context.Context, name string, b Backfill, report func(BackfillRun) error) error
 	DeleteSchedule(ctx context.Context, name string) error
 }

@@ -58,7 +58,7 @@ const maxBackfill = 1000
 
 // Backfill submits one run of a schedule for each selected time that has no successful or unfinished
 // run, oldest first. It is therefore safe to repeat. If the schedule has an overlap policy, each run
-// waits for the previous run.
+// waits for all earlier runs.
 func (d Direct) Backfill(ctx context.Context, name string, b Backfill, report func(BackfillRun) error) error {
 	s, err := d.Client.Schedule(ctx, name)
 	if err = cmp.Or(err, s.Err); err != nil {
@@ -77,22 +77,16 @@ func (d Direct) Backfill(ctx context.Context, name string, b Backfill, report fu
 			existing[t.Spec.ScheduledAt.Unix()] = t.ID
 		}
 	}
-	var previous task.ID
-	if s.Overlap != "" && s.Last.Ended.IsZero() {
-		previous = s.Last.ID
-	}
 	var submitted []task.ID
 	defer func() { _ = d.auditTasks(ctx, nil, "cron backfill", name, submitted...) }()
 	for _, at := range times {
 		run := BackfillRun{At: at, Task: existing[at.Unix()]}
 		if run.Exists = run.Task != ""; !run.Exists && !b.DryRun {
-			h, err := d.SubmitRun(ctx, s, at, previous)
+			h, err := d.SubmitExtraRun(ctx, s, submit.ExtraRun{At: at, Queue: true})
 			if err != nil {
 				return fmt.Errorf("backfill %s: %w", at.Format(time.RFC3339), err)
 			}
-			if run.Task, submitted = h.ID(), append(submitted, h.ID()); s.Overlap != "" {
-				previous = run.Task
-			}
+			run.Task, submitted = h.ID(), append(submitted, h.ID())
 		}
 		if err := report(run); err != nil {
 			return err

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
@@ -47,6 +48,8 @@ type Schedule struct {
 	Spec        task.Spec `json:"spec"`           // The task that each run submits.
 	Command     string    `json:"command"`        // The task's name and command in one line.
 	Task        *Task     `json:"task,omitempty"` // The most recent task.
+	// The steps of the stored workflow. Lists omit them, and only the owner and administrators receive them.
+	Steps []StoredStep `json:"steps,omitempty"`
 }
 
 func newSchedule(s submit.Schedule) Schedule {
@@ -84,7 +87,11 @@ func (d Direct) Schedules(ctx context.Context) ([]Schedule, error) {
 // Schedule returns one schedule. The error wraps [submit.ErrNoSchedule] if it does not exist.
 func (d Direct) Schedule(ctx context.Context, name string) (Schedule, error) {
 	s, err := d.Client.Schedule(ctx, name)
-	return newSchedule(s), err
+	v := newSchedule(s)
+	if spec, invalid := task.ParseSpec([]byte(s.Spec)); invalid == nil && s.Err == nil {
+		v.Steps = storedSteps(spec)
+	}
+	return v, err
 }
 
 // PutSchedule creates or replaces a schedule. If the schedule is paused, it stays paused.
@@ -100,7 +107,7 @@ func (d Direct) PutSchedule(ctx context.Context, name string, s task.Schedule) (
 	}
 	before, existed, err := d.SetSchedule(ctx, name, func(stored *task.Schedule, _ bool) error {
 		retime(stored, s.Cron, s.Zone)
-		s.Last, s.Paused, s.Task = stored.Last, stored.Paused, stored.Task
+		s.Last, s.Paused, s.Task, s.Earlier = stored.Last, stored.Paused, stored.Task, stored.Earlier
 		*stored = s
 		return nil
 	})
@@ -184,9 +191,18 @@ func (d Direct) updateSchedule(ctx context.Context, name string, update func(*ta
 	return err
 }
 
-// RunSchedule submits the schedule's task immediately. See [submit.Client.RunSchedule].
-func (d Direct) RunSchedule(ctx context.Context, name string) (Ref, error) {
-	h, err := d.Client.RunSchedule(ctx, name)
+// RunSchedule submits the schedule's task immediately. The params override parameters of its workflow for
+// this run. See [submit.Client.SubmitExtraRun].
+func (d Direct) RunSchedule(ctx context.Context, name string, params map[string]string) (Ref, error) {
+	s, err := d.Client.Schedule(ctx, name)
+	if err != nil {
+		return Ref{}, err
+	}
+	spec, _ := task.ParseSpec([]byte(s.Spec)) // The submit rejects an invalid spec.
+	if _, err := workflow.OverrideParams(spec, params); err != nil {
+		return Ref{}, InvalidError(err.Error())
+	}
+	h, err := d.SubmitExtraRun(ctx, s, submit.ExtraRun{Params: params})
 	if h != nil {
 		d.AuditLog().Record(ctx, "cron run", name, "task "+h.ID().Short())
 	}

@@ -162,7 +162,7 @@ func TestDerivedTasksStayVerified(t *testing.T) {
 	if err := errors.Join(q.PauseSchedule(q.direct, "often", 0), q.ResumeSchedule(q.admin, "often")); err != nil {
 		t.Fatal(err)
 	}
-	run := must(q.RunSchedule(q.admin, "often"))
+	run := must(q.RunSchedule(q.admin, "often", nil))
 	must(q.Wait(q.direct, run))
 	n, _ := run.ID.Seq()
 	q.expect("the hook of a scheduled task", ops.Ref{ID: (n + 1).TaskID()}, private)

@@ -14,6 +14,7 @@ import (
 	"fmt"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 	"github.com/mwqueue/mw/task"
 )
@@ -112,7 +113,7 @@ func probeTask(ctx context.Context, s *coordinator.Session, from task.Seq, czxid
 
 // Free returns the operation that deletes the key of a task that is being deleted permanently. It
 // returns no operation if the task does not own a key. czxid is the creation zxid of the task's
-// znode, or 0 if that znode is gone.
+// znode, or 0 if that znode is gone. A cancelled successor returns the key to the unfinished task that it followed.
 func Free(ctx context.Context, s *coordinator.Session, id task.ID, key string, czxid int64) ([]coordinator.Op, error) {
 	if !task.HasKeyNode(key) {
 		return nil, nil
@@ -126,5 +127,24 @@ func Free(ctx context.Context, s *coordinator.Session, id task.ID, key string, c
 	case holder != id && (holder != "" || stat.Czxid != czxid):
 		return nil, nil
 	}
+	switch previous, err := previousHolder(ctx, s, key, task.ParseKey(data).Follows); {
+	case err != nil:
+		return nil, fmt.Errorf("read the tasks that %s follows: %w", id, err)
+	case previous.Task != "":
+		return []coordinator.Op{coordinator.SetOp(task.KeyPath(key), previous.Encode(), stat.Version)}, nil
+	}
 	return []coordinator.Op{coordinator.DeleteOp(task.KeyPath(key), stat.Version)}, nil
+}
+
+// previousHolder returns the key record of the newest unfinished task in a list, or the zero value.
+func previousHolder(ctx context.Context, s *coordinator.Session, key string, follows task.IDList) (task.Key, error) {
+	pending, err := lookup.TrimFinished(ctx, s, follows.IDs())
+	if err != nil || len(pending) == 0 {
+		return task.Key{}, err
+	}
+	id := pending[len(pending)-1]
+	data, _, err := s.Get(ctx, task.Path(id))
+	record := task.NewKey(key, data)
+	record.Task = id
+	return record, err
 }

@@ -25,6 +25,7 @@ type Step struct {
 
 	// Record is the new content of the schedule's znode in [Submit], [Pass] and [Name] steps. The
 	// write is conditional on Version. In a Name step, the caller fills in the task ID.
+	// Look and Cancel steps apply to all of the record's [task.Schedule.Runs].
 	Record  task.Schedule
 	Old     []byte // the znode's current data
 	Version int32
@@ -67,7 +68,7 @@ func (e *entry) step(now time.Time) (Step, bool) {
 	if r.Overlap != "" && r.Task != "" {
 		switch {
 		case !e.looked:
-			return Step{Kind: Look, Task: r.Task}, true
+			return Step{Kind: Look, Record: r, Task: r.Task}, true
 		case !e.ended.IsZero():
 			if e.ended.After(due) {
 				due = e.ended
@@ -76,7 +77,7 @@ func (e *entry) step(now time.Time) (Step, bool) {
 			e.looked = false
 			return e.pass(e.table.Last(e.base(), now)), true
 		case r.Overlap == task.OverlapReplace && e.cancelled != r.Task:
-			return Step{Kind: Cancel, Task: r.Task}, true
+			return Step{Kind: Cancel, Record: r, Task: r.Task}, true
 		default:
 			e.looked = false
 			e.wake = now.Add(min(max(now.Sub(e.next)/10, minPollInterval), maxPollInterval))
@@ -90,7 +91,7 @@ func (e *entry) step(now time.Time) (Step, bool) {
 	case late, r.Overlap == task.OverlapQueue, r.Overlap == task.OverlapReplace:
 		at = e.table.Last(e.base(), now) // one task covers all due occurrences
 	}
-	r.Last, r.Task, r.Error = at, "", ""
+	r.Last, r.Task, r.Earlier, r.Error = at, "", "", ""
 	return Step{Kind: Submit, Record: r}, true
 }
 

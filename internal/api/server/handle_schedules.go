@@ -43,8 +43,12 @@ func (s *Server) routeSchedules() {
 	handle(s, api.ResumeSchedule, func(c *call, ctx context.Context, in api.Name) (api.None, error) {
 		return acknowledge(c.queue.ResumeSchedule(ctx, in.Name))
 	})
-	handle(s, api.RunSchedule, func(c *call, ctx context.Context, in api.Name) (ops.Ref, error) {
-		return c.queue.RunSchedule(ctx, in.Name)
+	handle(s, api.RunSchedule, func(c *call, ctx context.Context, in api.Named[api.ExtraRun]) (ops.Ref, error) {
+		params := make(map[string]string)
+		for name, value := range in.Body.Params {
+			params[name] = string(value)
+		}
+		return c.queue.RunSchedule(ctx, in.Name, params)
 	})
 	handleStream(s, api.Backfill, func(c *call, ctx context.Context, in api.Named[ops.Backfill], send func(ops.BackfillRun) error) (api.None, error) {
 		return acknowledge(c.queue.Backfill(ctx, in.Name, in.Body, send))

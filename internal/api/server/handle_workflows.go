@@ -20,6 +20,7 @@ func (s *Server) routeWorkflows() {
 		if err != nil {
 			return api.SubmittedWorkflow{}, err
 		}
+		workflow.ExpandKeys(&spec)
 		created, err := c.submitWorkflow(ctx, api.Submission[task.Spec]{Key: in.Key, Body: spec})
 		out := api.SubmittedWorkflow{ID: created.ID, Tasks: make(map[string]ops.Ref)}
 		for i, ref := range created.Steps {

@@ -36,7 +36,7 @@ func TestRetryLeavesAnotherOwnersScheduleAlone(t *testing.T) {
 	f := newFixture(t)
 	const schedule = `{"cron":"0 0 1 1 *","overlap":"` + task.OverlapSkip + `","task":{"handler":"fail"}}`
 	f.expect(200, "", "alice", "PUT /v1/schedules/s", schedule)
-	run := must(f.client("alice").RunSchedule(t.Context(), "s"))
+	run := must(f.client("alice").RunSchedule(t.Context(), "s", nil))
 	must(f.client("alice").Wait(t.Context(), run))
 	f.expect(204, "", "alice", "DELETE /v1/schedules/s", "")
 	f.expect(200, "", "bob", "PUT /v1/schedules/s", schedule)

@@ -214,7 +214,7 @@ func (c *call) redactSchedule(s ops.Schedule) ops.Schedule {
 		s.Task = new(c.redactTask(*s.Task))
 	}
 	if !c.mayRead(s.Spec.Owner) {
-		s.Spec = publicSpec(s.Spec)
+		s.Spec, s.Steps = publicSpec(s.Spec), nil
 		s.Command = jobscript.Text(s.Spec)
 	}
 	return s

@@ -122,7 +122,7 @@ func TestAttemptTokenHasTheRightsOfItsSubmitter(t *testing.T) {
 	f.submit("web", `{"handler":"remote","values":[1]}`)
 	checkScoped("done")
 	f.expect(200, "", "web", "PUT /v1/schedules/s", `{"cron":"@yearly","workflow":{"tasks":{"a":{"handler":"remote"}}}}`)
-	must(f.client("admin").RunSchedule(t.Context(), "s"))
+	must(f.client("admin").RunSchedule(t.Context(), "s", nil))
 	checkScoped("done")
 
 	id := f.submit("web", `{"handler":"remote"}`)

@@ -32,6 +32,7 @@ func (c *cluster) newScene(word string) scene {
 	s := scene{word: word, schedule: "nightly-" + word, fixed: filepath.Join(c.dir, "fixed-"+word)}
 	c.as("alice", "cron", "add", s.schedule, "0 3 1 1 *", "--file", c.file(word+".yaml", fmt.Sprintf(`
 name: %s
+params: {region: eu}
 tasks:
   extract: {run: "true"}
   transform: {run: "test -e %s || { echo column is mis''sing >&2; false; }", after: extract}
@@ -312,9 +313,13 @@ func testBulkActions(c *cluster, p *tab, word string) {
 }
 
 func testScheduleActions(c *cluster, p *tab, s scene) {
-	p.visit("schedules/" + s.schedule)
+	p.visit("tasks/" + s.run)
+	p.until("the timeline has a failed step", `$$('.run-timeline .failed, .run-timeline .retried').length === 1`)
+	p.visit("schedules/"+s.schedule, "Stored workflow", "test -e "+s.fixed)
 	p.use("Run now")
+	p.fill("region", "asia")
 	p.confirm("Submitted " + s.schedule)
+	c.eventually(`"region": ?"asia"`, "cron", "show", s.schedule, "-o", "json")
 	p.until("the grid has a failed, a resumed and a new run", `$$('.run-grid tbody tr:first-child .cell').map(cell => cell.classList[1]).join() === 'retried,done,done'`)
 	p.use("Pause")
 	p.confirm("Paused " + s.schedule)

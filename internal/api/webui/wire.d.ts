@@ -136,6 +136,10 @@ export interface Event {
   "worker"?: string;
 }
 
+export interface ExtraRun {
+  "params"?: Record<string, string | number | boolean>;
+}
+
 export interface Fetch {
   "held"?: Array<string>;
   "max"?: number;
@@ -884,6 +888,7 @@ export interface DashboardStepRow {
   "name": string;
   "reused"?: boolean;
   "seconds"?: number;
+  "started"?: string;
   "state": "done" | "failed" | "timed_out" | "cancelled" | "dead" | "lost" | "expired" | "skipped" | "waiting" | "held" | "assigned" | "cancelling" | "unreadable" | "deleted" | "running" | "retried" | "scheduled" | "blocked";
   "worker"?: string;
 }
@@ -1326,6 +1331,7 @@ export interface OpsSchedule {
   "skipped"?: string;
   "spec": TaskSpec;
   "state": "active" | "paused" | "broken" | "never";
+  "steps"?: Array<OpsStoredStep>;
   "task"?: OpsTask;
   "zone"?: string;
 }
@@ -1369,6 +1375,15 @@ export interface OpsStoreInfo {
   "suspended"?: string;
   "unknown"?: number;
   "url"?: string;
+}
+
+export interface OpsStoredStep {
+  "after"?: Record<string, Array<string>>;
+  "chosen"?: Array<Array<number>>;
+  "command": string;
+  "items"?: Array<any>;
+  "name": string;
+  "spec": TaskSpec;
 }
 
 export interface OpsSummary {
@@ -1721,6 +1736,7 @@ export interface TaskSpec {
   "at_most_once"?: boolean;
   "attach_key"?: string;
   "backoff"?: TaskBackoff;
+  "behind"?: string;
   "constraint"?: string;
   "control"?: string;
   "debounce"?: TaskDebounce;

@@ -272,3 +272,19 @@ func TestElementMap(t *testing.T) {
 		t.Errorf("zoomed in: %v", m.States)
 	}
 }
+
+func TestRepeatedProblemsDoNotHideAWorker(t *testing.T) {
+	run := task.Spec{Name: "etl", Schedule: "etl", Workflow: &task.Workflow{}}
+	x := indexOf(ran(0, run, "", 0, 1, "one cause"), ran(1, run, "", 0, 1, "another cause"))
+	full := ops.Schedule{ScheduleStatus: ops.ScheduleStatus{Name: "s", Error: "the queue is full"}}
+	cluster := scheduleProblems(slices.Repeat([]ops.Schedule{full, {}}, 60))
+	cluster = append(cluster, ClusterProblem{Severity: severityWarning, Subject: "worker", Title: "Worker w1 died"})
+	var got []string
+	for _, p := range mostImportant(cluster, x.failures(everything, second(10))) {
+		got = append(got, p.Title)
+	}
+	want := []string{"Worker w1 died", "60 schedules cannot create tasks, including s", "2 runs of schedule etl failed"}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Error(diff)
+	}
+}

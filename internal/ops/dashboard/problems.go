@@ -30,7 +30,7 @@ type ClusterProblem struct {
 	Title    string    `json:"title"`            // A one-line summary.
 	Detail   string    `json:"detail,omitempty"` // The cause or the remedy.
 	At       time.Time `json:"at,omitzero"`      // When the problem occurred, if known.
-	Count    int       `json:"count,omitempty" doc:"The number of tasks that failed in the same way. The field name holds the ID of the newest task."`
+	Count    int       `json:"count,omitempty" doc:"The number of failures or schedules that the problem represents. For failures, the field name holds the ID of the newest task."`
 }
 
 // ClusterProblems lists the current problems, the most important first.
@@ -81,24 +81,42 @@ func (s *Service) Problems(ctx context.Context, mayRead MayRead) (p ClusterProbl
 			cluster = append(cluster, ClusterProblem{Severity: severityError, Subject: "cluster", Title: "Server " + server.Server + " is down", Detail: server.Error})
 		}
 	}
-	for _, schedule := range schedules {
-		if why := cmp.Or(schedule.Broken, schedule.Error); why != "" {
-			cluster = append(cluster, ClusterProblem{Severity: severityError, Subject: "schedule", Name: schedule.Name, Title: "Schedule " + schedule.Name + " cannot create tasks", Detail: why})
-		}
-	}
+	cluster = append(cluster, scheduleProblems(schedules)...)
 	for _, row := range oldest {
 		// An error is ignored, because the task may have been deleted.
 		if reason, _ := s.queue.PendingReason(ctx, row.ID); reason.Topic == "workers" {
 			cluster = append(cluster, ClusterProblem{Severity: severityWarning, Subject: "task", Name: row.ID.Short(), Title: titleOf(row.Kind, row.Name, row.ID) + " cannot start", Detail: reason.Text, At: row.Submitted})
 		}
 	}
-	slices.SortStableFunc(cluster, func(a, b ClusterProblem) int { return cmp.Compare(a.Severity, b.Severity) })
-	p.Total = len(cluster) + len(failures)
-	p.Problems = append(append([]ClusterProblem{}, page(cluster, 0, maxProblems/2)...), page(failures, 0, maxProblems/2)...)
-	// Groups of plain tasks come last, because there can be many of them.
-	rank := func(p ClusterProblem) int { return 2*boolInt(p.Count > 0) + boolInt(p.Severity == severityWarning) }
-	slices.SortStableFunc(p.Problems, func(a, b ClusterProblem) int { return rank(a) - rank(b) })
+	p.Total, p.Problems = len(cluster)+len(failures), mostImportant(cluster, failures)
 	return p, nil
+}
+
+// mostImportant selects and sorts the problems to list. The problems of servers and workers come first,
+// so that no number of failures can hide them.
+func mostImportant(cluster, failures []ClusterProblem) []ClusterProblem {
+	rank := func(p ClusterProblem) int {
+		return 2*boolInt(p.Subject != "cluster" && p.Subject != "worker") + boolInt(p.Severity == severityWarning)
+	}
+	slices.SortStableFunc(cluster, func(a, b ClusterProblem) int { return rank(a) - rank(b) })
+	return append(append([]ClusterProblem{}, page(cluster, 0, maxProblems/2)...), page(failures, 0, maxProblems/2)...)
+}
+
+// scheduleProblems returns one problem for each reason why schedules cannot create tasks.
+func scheduleProblems(schedules []ops.Schedule) (all []ClusterProblem) {
+	groups := make(map[string]int) // positions in all
+	for _, s := range schedules {
+		why := cmp.Or(s.Broken, s.Error)
+		if i, ok := groups[why]; ok {
+			all[i].Count++
+			all[i].Title = fmt.Sprintf("%d schedules cannot create tasks, including %s", all[i].Count, all[i].Name)
+		} else if why != "" {
+			title := "Schedule " + s.Name + " cannot create tasks"
+			groups[why] = len(all)
+			all = append(all, ClusterProblem{Severity: severityError, Subject: "schedule", Name: s.Name, Title: title, Detail: why, Count: 1})
+		}
+	}
+	return all
 }
 
 // storeProblems omits masters that lack a working store, because one master's disk is a supported location.
@@ -157,10 +175,10 @@ func (x *index) clusterProblems(now time.Time) (all []ClusterProblem) {
 }
 
 // failures returns the recent failures that have not been retried: first workflows and arrays, and
-// then other tasks, grouped by name and cause. A workflow stands for its steps.
+// then other tasks. Repeated failures are grouped; see failureGroup. A workflow stands for its steps.
 func (x *index) failures(mayRead MayRead, now time.Time) []ClusterProblem {
 	var large, small []ClusterProblem
-	groups := make(map[string]int) // positions in small
+	groups := make(map[string]int) // positions in large or small
 	since := millisOf(now.Add(-failurePeriod))
 	for _, e := range slices.Backward(x.entries()) {
 		failedElements := e.ended == 0 && e.array != nil && e.array.counts.Failures() > 0
@@ -172,22 +190,42 @@ func (x *index) failures(mayRead MayRead, now time.Time) []ClusterProblem {
 		if failedElements {
 			p.Severity, p.Title = severityWarning, titleOf(e.kind, e.name, e.id)+" has failed elements"
 		}
+		list := &small
 		if e.kind != KindTask {
-			large = append(large, p)
-			continue
+			list = &large
 		}
-		key := e.name + "\n" + ops.FailureKey(e.how, p.Detail)
+		key, plural := failureGroup(e, p.Detail)
 		if i, ok := groups[key]; ok {
-			small[i].Count++
-			if small[i].Title = fmt.Sprintf("%d tasks failed", small[i].Count); e.name != "" {
-				small[i].Title = fmt.Sprintf("%d tasks named %s failed", small[i].Count, e.name)
-			}
+			group := &(*list)[i]
+			group.Count++
+			group.Title = fmt.Sprintf("%d %s failed", group.Count, plural)
 			continue
 		}
 		p.Count = 1
-		groups[key], small = len(small), append(small, p)
+		groups[key], *list = len(*list), append(*list, p)
 	}
 	return append(large, small...)
+}
+
+// failureGroup returns the key that repeated failures share, and a plural noun for them. The runs of a schedule
+// are one group. Other workflows and arrays are grouped by name, and tasks by name and cause.
+func failureGroup(e *entry, cause string) (key, plural string) {
+	if plural = e.kind + "s"; e.name != "" {
+		plural += " named " + e.name
+	}
+	switch {
+	case e.ended == 0, e.kind != KindTask && e.name == "":
+		return string(e.id), plural
+	case e.hookOf != "": // Each hook has a different name.
+		plural, key = "hooks", ops.FailureKey(e.how, cause)
+	case e.schedule != "":
+		plural = "runs of schedule " + e.schedule
+	case e.kind == KindTask:
+		key = ops.FailureKey(e.how, cause)
+	default:
+		key = e.owner
+	}
+	return e.kind + "\n" + plural + "\n" + key, plural
 }
 
 func titleOf(kind, name string, id task.ID) string {

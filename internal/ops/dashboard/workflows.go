@@ -26,6 +26,7 @@ type StepRow struct {
 	State    string        `json:"state"`             // The task's state, for display.
 	Group    ops.Group     `json:"group"`             // A coarse state, for choosing a color.
 	Seconds  float64       `json:"seconds,omitempty"` // The run time.
+	Started  time.Time     `json:"started,omitzero"`  // The start of that run time.
 	Worker   string        `json:"worker,omitempty"`  // The worker instance of the latest attempt.
 	Error    string        `json:"error,omitempty"`   // Why the step failed.
 	Reused   bool          `json:"reused,omitempty" doc:"The step succeeded in an earlier run."`
@@ -75,6 +76,12 @@ func newStepRow(s ops.Step, mayRead MayRead) StepRow {
 	r := StepRow{
 		ID: t.ID, Name: cmp.Or(s.Name, t.ID.Short()), State: t.Phase, Group: t.Group, Seconds: time.Duration(s.Took).Seconds(),
 		Worker: t.Worker, Reused: s.Reused, Elements: t.Elements,
+	}
+	if s.Took > 0 {
+		r.Started = cmp.Or(t.Ended, time.Now()).Add(-time.Duration(s.Took)).UTC()
+		if !t.Running && t.Spec.Array == nil {
+			r.Started = cmp.Or(t.Last.Started, r.Started)
+		}
 	}
 	switch cause := ops.Cause(t.Last); {
 	case t.Elements != nil && t.Elements.Failures() > 0:

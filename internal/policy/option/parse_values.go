@@ -180,6 +180,10 @@ func parseHook(p *parser, value any) error {
 		return p.named(err)
 	}
 	hook.Interpreter, hook.Secrets = valueOf[string](p.Input, "shell"), secret.ForHook(p.spec.Secrets, hook.Shell)
+	isRelative := strings.HasPrefix(hook.Shell, "./") || strings.HasPrefix(hook.Shell, "../")
+	if isRelative && !strings.Contains(p.spec.Dir, "{") { // The program cannot be in a scratch directory.
+		hook.Dir = p.spec.Dir
+	}
 	p.store(hook)
 	return nil
 }

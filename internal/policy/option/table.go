@@ -209,7 +209,7 @@ var Table = []Option{{
 	Field: Field{"LostAfter", Public | Unsealed}, Use: Command,
 }, {
 	Name: "on-failure", Type: Text, Group: Hooks, Example: "./alert.sh", Capability: "hooks",
-	Help:  "submit `CMD` if the task fails and has no retries left; the hook gets the environment variables MW_ENDED_ID, MW_ENDED_NAME, MW_ENDED_STATE, MW_ENDED_EXIT, MW_ENDED_ATTEMPTS and MW_ENDED_OUTPUT (a file)",
+	Help:  "submit `CMD` if the task fails and has no retries left; the hook gets the environment variables MW_ENDED_ID, MW_ENDED_NAME, MW_ENDED_STATE, MW_ENDED_EXIT, MW_ENDED_ATTEMPTS, MW_ENDED_STEP, MW_ENDED_ITEM, MW_ENDED_ERROR and MW_ENDED_OUTPUT (a file)",
 	Field: Field{"OnFailure", Unsealed}, Use: TopLevel, parse: parseHook,
 }, {
 	Name: "on-success", Type: Text, Group: Hooks, Example: "./publish.sh", Capability: "hooks",

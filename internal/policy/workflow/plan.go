@@ -26,15 +26,6 @@ func StepSpec(id task.ID, workflow task.Spec, step task.Step, idOf func(step int
 	return spec
 }
 
-// PrepareHooks returns a workflow whose hooks have its parameters. The hooks run in the queue of the
-// first step, because the default queue may have no workers.
-func PrepareHooks(spec task.Spec) task.Spec {
-	if plan := spec.Workflow.Plan; spec.Queue == "" && len(plan) > 0 && (spec.OnFailure != nil || spec.OnSuccess != nil) {
-		spec.Queue = plan[0].Spec.Queue
-	}
-	return spec.WithParams(spec.Workflow.Params)
-}
-
 // Recurring returns the spec that a schedule stores for a task with the given element data. A schedule
 // has only one spec, so an array with such data becomes the only step of a workflow.
 func Recurring(spec task.Spec, values [][]byte, chosen []array.Range) task.Spec {

@@ -116,6 +116,26 @@ func (k Key) Renew(retry, original task.Spec) task.Spec {
 	return retry
 }
 
+// Amend returns a changed copy of a task, with new seals in place of the original's valid seals. The caller
+// must have authorized the change.
+func (k Key) Amend(changed, original task.Spec) task.Spec {
+	if k.Verify(original) != nil {
+		return changed
+	}
+	verifies := func(status task.Status) bool {
+		hook, _ := task.ParseSpec(original.Hook(task.Seq(0).TaskID(), status, 0, task.Attempt{}))
+		return k.Verify(hook) == nil
+	}
+	sealed := k.Seal(changed, nil, TokenOf(original.Seal))
+	if changed.Seal = sealed.Seal; verifies(task.StatusDone) {
+		changed.OnSuccess = sealed.OnSuccess
+	}
+	if verifies(task.StatusFailed) {
+		changed.OnFailure = sealed.OnFailure
+	}
+	return changed
+}
+
 // SealFanOut seals the array that a fan-out has become, if the fan-out's own seal is valid. The hooks
 // keep their seals, because a task's seal does not vouch for its hooks.
 func (k Key) SealFanOut(fanOut, array task.Spec, values [][]byte) task.Spec {

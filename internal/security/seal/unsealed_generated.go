@@ -23,6 +23,7 @@ func clearUnsealed(s *task.Spec) {
 	s.Seal = ""
 	s.Edited = nil
 	s.ScheduledAt = time.Time{}
+	s.Behind = ""
 	s.StepOf = ""
 	s.Step = ""
 	s.HeldWith = ""

@@ -139,6 +139,10 @@ Event = TypedDict("Event", {
     "worker": NotRequired['str'],
 })
 
+ExtraRun = TypedDict("ExtraRun", {
+    "params": NotRequired['dict[str, str | float | bool]'],
+})
+
 Fetch = TypedDict("Fetch", {
     "held": NotRequired['list[str]'],
     "max": NotRequired['int'],
@@ -887,6 +891,7 @@ DashboardStepRow = TypedDict("DashboardStepRow", {
     "name": 'str',
     "reused": NotRequired['bool'],
     "seconds": NotRequired['float'],
+    "started": NotRequired['str'],
     "state": 'Literal["done", "failed", "timed_out", "cancelled", "dead", "lost", "expired", "skipped", "waiting", "held", "assigned", "cancelling", "unreadable", "deleted", "running", "retried", "scheduled", "blocked"]',
     "worker": NotRequired['str'],
 })
@@ -1329,6 +1334,7 @@ OpsSchedule = TypedDict("OpsSchedule", {
     "skipped": NotRequired['str'],
     "spec": 'TaskSpec',
     "state": 'Literal["active", "paused", "broken", "never"]',
+    "steps": NotRequired['list[OpsStoredStep]'],
     "task": NotRequired['OpsTask'],
     "zone": NotRequired['str'],
 })
@@ -1372,6 +1378,15 @@ OpsStoreInfo = TypedDict("OpsStoreInfo", {
     "suspended": NotRequired['str'],
     "unknown": NotRequired['int'],
     "url": NotRequired['str'],
+})
+
+OpsStoredStep = TypedDict("OpsStoredStep", {
+    "after": NotRequired['dict[str, list[str]]'],
+    "chosen": NotRequired['list[list[int]]'],
+    "command": 'str',
+    "items": NotRequired['list[Any]'],
+    "name": 'str',
+    "spec": 'TaskSpec',
 })
 
 OpsSummary = TypedDict("OpsSummary", {
@@ -1724,6 +1739,7 @@ TaskSpec = TypedDict("TaskSpec", {
     "at_most_once": NotRequired['bool'],
     "attach_key": NotRequired['str'],
     "backoff": NotRequired['TaskBackoff'],
+    "behind": NotRequired['str'],
     "constraint": NotRequired['str'],
     "control": NotRequired['str'],
     "debounce": NotRequired['TaskDebounce'],

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -58,8 +59,10 @@ Examples:
 			{
 				Name: "run", Usage: "run a schedule immediately and print the task's ID", UsageText: "mw cron run [flags] NAME",
 				Description: `The scheduled times are not affected. If the schedule has an --overlap rule and
-its previous task has not finished, nothing is submitted and the exit code is 1.`,
-				Flags:  cmdline.ServiceFlags(),
+an unfinished run, nothing is submitted and the exit code is 1.`,
+				Flags: append([]cli.Flag{
+					&cli.StringSliceFlag{Name: "param", KeepSpace: true, Usage: "override the workflow parameter `K=V` in this run; repeatable"},
+				}, cmdline.ServiceFlags()...),
 				Action: runSchedule,
 			},
 			{
@@ -100,8 +103,19 @@ func removeSchedule(c *cli.Context) error {
 }
 
 func runSchedule(c *cli.Context) error {
+	params := make(map[string]string)
+	for _, pair := range c.StringSlice("param") {
+		name, value, ok := strings.Cut(pair, "=")
+		if !ok {
+			return cmdline.Usagef(c, "--param: got %.60q, want NAME=VALUE", pair)
+		}
+		params[name] = value
+	}
 	return withSchedule(c, func(client ops.Queue, name string) error {
-		ref, err := client.RunSchedule(c.Context, name)
+		ref, err := client.RunSchedule(c.Context, name, params)
+		if _, invalid := errors.AsType[ops.InvalidError](err); invalid {
+			return cmdline.Usagef(c, "%v", err)
+		}
 		if running, ok := errors.AsType[*submit.RunningError](err); ok {
 			console.Notef("%s of schedule %s has not finished; nothing was submitted", running.Task, name)
 			return cmdline.Exit(1)
@@ -193,13 +207,23 @@ func brokenText(s ops.Schedule) string { return cmdline.ErrorText(errors.New(s.B
 // scheduleJSON is the JSON output for a schedule.
 type scheduleJSON struct {
 	ops.ScheduleStatus
-	Task *view.TaskJSON `json:"task,omitempty"` // The most recent task.
-	Spec view.SpecJSON  `json:"spec"`
+	Task  *view.TaskJSON   `json:"task,omitempty"` // The most recent task.
+	Spec  view.SpecJSON    `json:"spec"`
+	Steps []storedStepJSON `json:"steps,omitempty"`
+}
+
+// storedStepJSON is the JSON output for a step of a schedule's workflow.
+type storedStepJSON struct {
+	ops.StoredStep
+	Spec view.SpecJSON `json:"spec"`
 }
 
 func newScheduleJSON(s ops.Schedule) scheduleJSON {
 	j := scheduleJSON{ScheduleStatus: s.ScheduleStatus, Spec: view.NewSpecJSON(s.Spec, false)}
 	j.Broken = brokenText(s)
+	for _, step := range s.Steps {
+		j.Steps = append(j.Steps, storedStepJSON{step, view.NewSpecJSON(step.Spec, false)})
+	}
 	if s.Task != nil {
 		j.Task = new(view.NewTaskJSON(*s.Task, false))
 	}

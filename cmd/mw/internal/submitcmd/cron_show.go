@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -21,8 +23,8 @@ import (
 
 func cronShowCommand() *cli.Command {
 	return &cli.Command{
-		Name: "show", Usage: "show a schedule and its next run times", UsageText: "mw cron show [flags] NAME",
-		Description: "The JSON output matches \"mw cron ls\", but includes the next five run times.",
+		Name: "show", Usage: "show a schedule, its steps and its next run times", UsageText: "mw cron show [flags] NAME",
+		Description: "The JSON output matches \"mw cron ls\", but includes the next five run times\nand the steps of a workflow.",
 		Flags:       cmdline.GlobalFlags(),
 		Action: func(c *cli.Context) error {
 			return withSchedule(c, func(client ops.Queue, name string) error {
@@ -77,7 +79,32 @@ func showSchedule(c *cli.Context, s ops.Schedule, now time.Time) error {
 	for _, at := range s.Next {
 		field("next", zonedText(s, at))
 	}
+	for _, step := range s.Steps {
+		fmt.Fprintf(tw, "\nstep %s\n", console.Sanitize(step.Name))
+		if err := stepFields(step, func(name, value string) { field("  "+name, value) }); err != nil {
+			return err
+		}
+	}
 	return tw.Flush()
+}
+
+// stepFields prints a step of a stored workflow. The command is never abbreviated.
+func stepFields(step ops.StoredStep, field func(name, value string)) error {
+	label := "run"
+	for line := range strings.Lines(step.Command) {
+		field(label, strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    "))
+		label = ""
+	}
+	for _, kind := range slices.Sorted(maps.Keys(step.After)) {
+		field(kind, strings.Join(step.After[kind], ", "))
+	}
+	if len(step.Items) > 0 {
+		field("each", console.Abbreviate(fmt.Sprintf("%s", step.Items), 400))
+	}
+	if step.Spec.Name == step.Name {
+		step.Spec.Name = ""
+	}
+	return specFields(step.Spec, field)
 }
 
 // specFields prints the settings of a spec other than its command. Common settings get their own

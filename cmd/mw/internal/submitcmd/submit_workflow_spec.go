@@ -84,6 +84,9 @@ func readWorkflow(c *cli.Context) (*workflowFile, error) {
 	if err := w.readOptions(c, format); err != nil {
 		return nil, err
 	}
+	for _, variable := range workflow.ExpandKeys(&w.spec) {
+		noteOnce("warning: %s in an idempotency key is not a parameter, so it is not expanded; declare it under params", variable)
+	}
 	if err = w.spec.Validate(); err == nil {
 		err = condition.CheckPlan(w.spec.Workflow)
 	}
@@ -113,6 +116,7 @@ func (w *workflowFile) readOptions(c *cli.Context, format taskfile.Format) (err 
 	if err != nil {
 		return err
 	}
+	w.runHooksHere(given)
 	// Copy only what was given. An environment variable such as MW_SUBMIT_NAME applies to the steps.
 	s := &w.spec
 	w.file.Values, w.file.Key = values, cmp.Or(c.String("key"), w.file.Key)
@@ -138,6 +142,16 @@ func (w *workflowFile) readOptions(c *cli.Context, format taskfile.Format) (err 
 		return cmdline.Usagef(c, "%s: %v", w.name, err)
 	}
 	return nil
+}
+
+// runHooksHere gives the workflow's hooks the current directory, if any step has the field "here".
+func (w *workflowFile) runHooksHere(given task.Spec) {
+	i := slices.IndexFunc(w.tasks, func(t fileTask) bool { return t.flags.Bool("here") })
+	for _, hook := range []*task.Spec{given.OnSuccess, given.OnFailure} {
+		if hook != nil && i >= 0 {
+			hook.Dir = w.tasks[i].typed.Dir
+		}
+	}
 }
 
 // sharedVariables returns the variables that every step receives: the parameters, and the workflow's secrets

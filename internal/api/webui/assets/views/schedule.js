@@ -1,7 +1,7 @@
-// The page of one schedule: a grid of steps by runs, and the list of runs.
+// The page of one schedule: a grid of steps by runs, the list of runs, and the stored definition.
 import {html, useLayoutEffect, useRef} from '../lib/html.js';
 import {owns} from '../lib/api.js';
-import {Card, Coverage, Empty, Header, Notice, Pager, Pending, State, Table, taskHref, toneOf} from '../lib/components.js';
+import {Card, Chips, Coverage, Empty, Facts, Header, Notice, Pager, Pending, State, Table, taskHref, toneOf} from '../lib/components.js';
 import {dateTime, day, duration, elapsed, minute, relative, short, excerpt, words} from '../lib/format.js';
 import {Icon} from '../lib/icons.js';
 import {useGet} from '../lib/poll.js';
@@ -9,7 +9,7 @@ import {href} from '../lib/router.js';
 import {confirmAction, confirmResume} from '../lib/task_actions.js';
 import {ScheduleActions, ScheduleState} from './schedules.js';
 
-const stepsPerPage = 50;
+const stepsPerPage = 50, maxOpenSteps = 20;
 const timeOf = run => run.scheduled_at ?? run.submitted;
 
 function Cell({id, state, label, reused}) {
@@ -39,6 +39,36 @@ function RunAction({run}) {
   if (!owns(run.owner)) return null;
   if (!run.ended) return html`<button onClick=${() => confirmAction('cancel', [run.id], `${run.kind} ${short(run.id)}`)}>Cancel</button>`;
   return ['failed', 'closed'].includes(run.group) && html`<button onClick=${() => confirmResume(run.id, run.kind)}>Resume</button>`;
+}
+
+const hiddenSettings = ['shell', 'argv', 'handler', 'payload', 'name', 'owner', 'seal', 'requires', 'stdin', 'encrypted_env', 'dir_id', 'workflow'];
+
+// settingsOf lists the fields of a spec other than its command. It omits the values of environment variables.
+function settingsOf(spec) {
+  return Object.entries(spec).filter(([name]) => !hiddenSettings.includes(name)).map(([name, value]) => {
+    if (name === 'env') value = Object.keys(value).join(', ');
+    if (name === 'on_failure' || name === 'on_success') value = value.shell ?? value.handler ?? value.argv.join(' ');
+    return [words(name), typeof value === 'object' ? JSON.stringify(value) : String(value)];
+  });
+}
+
+/** @param {{schedule: wire.OpsSchedule}} props */
+function Definition({schedule: {spec, steps, command}}) {
+  const params = Object.entries(spec.workflow?.params ?? {}).map(pair => pair.join('='));
+  return html`<${Card} id="definition" title=${spec.workflow ? 'Stored workflow' : 'Stored task'} padded>
+    ${!spec.workflow && html`<pre class="command" tabindex="0">${command}</pre>`}
+    ${spec.workflow && !steps && html`<p class="muted">Only the owner and administrators can see the steps.</p>`}
+    <${Facts} items=${[['parameters', params.length > 0 && html`<${Chips} items=${params} />`], ...settingsOf(spec)]} />
+    ${steps?.map(step => html`<details key=${step.name} class="stored-step" open=${steps.length <= maxOpenSteps}>
+      <summary>${step.name}</summary>
+      <pre class="command" tabindex="0">${step.command}</pre>
+      <${Facts} items=${[
+        ...Object.entries(step.after ?? {}).map(([field, names]) => [field, names.join(', ')]),
+        ['each', step.items && excerpt(JSON.stringify(step.items))],
+        ...settingsOf(step.spec),
+      ]} />
+    </details>`)}
+  <//>`;
 }
 
 export function Schedule({name, params}) {
@@ -72,5 +102,6 @@ export function Schedule({name, params}) {
         <${Pager} shown=${data.runs.length} next=${data.next} />
       <//>
     <//>`}
+    ${schedule && !schedule.broken && html`<${Definition} schedule=${schedule} />`}
   <//>`;
 }

@@ -2,7 +2,7 @@
 import {html} from '../lib/html.js';
 import {call, owns} from '../lib/api.js';
 import {Card, Filter, Header, Pager, Pending, scheduleHref, State, Table, taskHref, Time} from '../lib/components.js';
-import {ask, perform} from '../lib/dialogs.js';
+import {ask, Field, perform} from '../lib/dialogs.js';
 import {short} from '../lib/format.js';
 import {useGet} from '../lib/poll.js';
 
@@ -11,9 +11,20 @@ const pageSize = 50;
 export const ScheduleState = ({state}) => html`<${State} state=${state} tone=${state === 'active' ? 'done' : undefined} />`;
 
 /** @param {{schedule: wire.OpsSchedule}} props */
-export function ScheduleActions({schedule: {name, owner, state}}) {
+export function ScheduleActions({schedule: {name, owner, state, spec}}) {
   const post = (action, body) => call('POST', `schedules/${encodeURIComponent(name)}/${action}`, {body});
-  const run = () => ask({title: `Run ${name} now?`, body: 'The scheduled runs are not affected.', verb: 'Run now', run: async () => `Submitted ${name} as ${short((await post('run')).id)}.`});
+  const params = Object.entries(spec.workflow?.params ?? {});
+  const run = () => ask({
+    title: `Run ${name} now?`, verb: 'Run now',
+    body: html`<>
+      <p>The scheduled runs are not affected.</p>
+      ${params.map(([param, value]) => html`<${Field} label=${param} name=${'param-' + param} value=${value} multiline=${value.includes('\n')} />`)}
+    <//>`,
+    run: async fields => {
+      const changed = params.filter(([param, value]) => fields['param-' + param] !== value).map(([param]) => [param, fields['param-' + param]]);
+      return `Submitted ${name} as ${short((await post('run', {params: Object.fromEntries(changed)})).id)}.`;
+    },
+  });
   const pause = () => ask({title: `Pause ${name}?`, body: 'A paused schedule creates no runs. Current runs continue.', verb: 'Pause', run: () => post('pause', {}).then(() => `Paused ${name}.`)});
   const resume = () => perform(() => post('resume').then(() => `Unpaused ${name}.`));
   return owns(owner) && html`<>

@@ -1,7 +1,7 @@
-// The body of a workflow's page: failed steps, the live graph, and the table of steps.
+// The body of a workflow's page: failed steps, the live graph, the table of steps, and their timeline.
 import {html, useLayoutEffect, useMemo, useRef} from '../lib/html.js';
 import {Bar, Card, elementParts, Filter, Legend, Notice, Pager, Pending, State, Table, Tabs, taskHref, toneOf, WorkerLink} from '../lib/components.js';
-import {count, duration, plural, short, sum, excerpt, words} from '../lib/format.js';
+import {count, dateTime, duration, plural, short, sum, excerpt, words} from '../lib/format.js';
 import {Icon} from '../lib/icons.js';
 import {useGet} from '../lib/poll.js';
 import {withParams} from '../lib/router.js';
@@ -58,6 +58,29 @@ function Drawing({nodes, edges}) {
   </div></div>`;
 }
 
+/** @param {{steps: wire.DashboardStepRow[]}} props */
+function RunTimeline({steps}) {
+  const bars = steps.filter(step => step.started && !step.reused).map(step => ({...step, start: Date.parse(step.started) / 1000}));
+  if (bars.length === 0) return null;
+  bars.sort((a, b) => a.start - b.start);
+  const from = bars[0].start, span = Math.max(...bars.map(bar => bar.start - from + bar.seconds));
+  const share = seconds => 100 * seconds / span + '%';
+  return html`<${Card} id="run-timeline" title="Timeline" padded tools=${html`<span class="muted">from ${dateTime(bars[0].started)}</span>`}>
+    <div class="run-timeline">
+      ${bars.map(bar => {
+        const text = `${words(bar.state)}, started ${dateTime(bar.started)}, ran for ${duration(bar.seconds)}`;
+        return html`<>
+          <a href=${taskHref(bar.id)}>${bar.name}</a>
+          <div class="track" role="img" title=${text} aria-label=${text}>
+            <span class=${toneOf(bar.state)} style=${{marginLeft: share(bar.start - from), width: share(bar.seconds)}}></span>
+          </div>
+        <//>`;
+      })}
+      <small class="muted"><span>0</span><span>${duration(span / 2)}</span><span>${duration(span)}</span></small>
+    </div>
+  <//>`;
+}
+
 /** @param {{task: wire.OpsDetails, params: any}} props */
 export function Workflow({task, params}) {
   const {q, group, node, offset} = params, poll = useGet(`tasks/${task.id}/graph`, {q, group, node, offset}, task.ended ? 0 : 1000), {data} = poll;
@@ -89,6 +112,7 @@ export function Workflow({task, params}) {
       ]} />
       <${Pager} shown=${data.steps.length} total=${data.total} size=${stepsPerPage} />
     <//>
+    <${RunTimeline} steps=${data.steps} />
     <${Settings} task=${task} />
     <${Related} task=${task} />
   <//>`;
