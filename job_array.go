@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"strconv"
 
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -97,7 +99,7 @@ func (a *Array[A, R]) Cancel(ctx context.Context) error {
 
 // Results waits until all elements have finished, and then yields their results in order. An
 // element that did not succeed yields a [*TaskError], and the iteration continues. Any other error
-// ends the iteration.
+// ends the iteration. A resumed array includes the elements that succeeded in earlier runs.
 func (a *Array[A, R]) Results(ctx context.Context) iter.Seq2[R, error] {
 	return func(yield func(R, error) bool) {
 		var none R
@@ -107,7 +109,7 @@ func (a *Array[A, R]) Results(ctx context.Context) iter.Seq2[R, error] {
 			fail(err)
 			return
 		}
-		err := via.rows(ctx, a.ref, func(r submit.Row) error {
+		err := readRows(ctx, via, a.ref, func(r submit.Row) error {
 			if !yield(a.result(r)) {
 				return errStopIteration
 			}
@@ -120,6 +122,41 @@ func (a *Array[A, R]) Results(ctx context.Context) iter.Seq2[R, error] {
 			fail(err)
 		}
 	}
+}
+
+// readRows reads all elements of an array. If the array completes an earlier run, the other elements come from there.
+func readRows(ctx context.Context, via transport, ref taskRef, read func(submit.Row) error) error {
+	parts, err := earlierParts(ctx, via.operations(), ref)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(parts, func(s ops.Selection) bool { return s.ID != parts[0].ID }) {
+		return via.rows(ctx, ref, ref.allElements()[0], read)
+	}
+	for _, part := range parts {
+		for _, some := range part.Ranges {
+			err := via.rows(ctx, taskRef{Ref: part.Ref, shape: &part.Shape}, some, read)
+			if err != nil && !errors.Is(err, submit.ErrNoRecords) {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// earlierParts returns the runs that hold the elements of a resumed array. It returns nil for any other array.
+func earlierParts(ctx context.Context, q ops.Queue, ref taskRef) ([]ops.Selection, error) {
+	if !ref.shape.Chosen {
+		return nil, nil
+	}
+	s, err := q.Select(ctx, ref.ID)
+	if err == nil {
+		s, _, err = ops.WholeArray(ctx, q, s)
+	}
+	if err != nil || s.ID == ref.ID {
+		return nil, err
+	}
+	return ops.SplitByRun(ctx, q, s)
 }
 
 // errStopIteration stops reading rows when the caller breaks out of the loop over results.

@@ -32,7 +32,8 @@ type transport interface {
 
 	findArray(context.Context, task.ID) (taskRef, error)
 	counts(context.Context, taskRef) (array.Counts, error)
-	rows(context.Context, taskRef, func(submit.Row) error) error
+	operations() ops.Queue
+	rows(context.Context, taskRef, array.Range, func(submit.Row) error) error
 
 	putSchedule(ctx context.Context, name string, s task.Schedule, spec task.Spec) error
 	deleteSchedule(ctx context.Context, name string) error

@@ -141,7 +141,9 @@ func (d directTransport) counts(ctx context.Context, r taskRef) (array.Counts, e
 	return a.Counts(ctx)
 }
 
-func (d directTransport) rows(ctx context.Context, r taskRef, read func(submit.Row) error) error {
+func (d directTransport) operations() ops.Queue { return ops.Direct{Client: d.tasks} }
+
+func (d directTransport) rows(ctx context.Context, r taskRef, some array.Range, read func(submit.Row) error) error {
 	a, err := d.arrayOf(ctx, r)
 	if err != nil {
 		return err
@@ -150,7 +152,7 @@ func (d directTransport) rows(ctx context.Context, r taskRef, read func(submit.R
 	if err != nil {
 		return err
 	}
-	return a.Rows(ctx, progress, r.allElements(), read)
+	return a.Rows(ctx, progress, []array.Range{some}, read)
 }
 
 func (d directTransport) putSchedule(ctx context.Context, name string, schedule task.Schedule, spec task.Spec) error {

@@ -149,15 +149,17 @@ func (h httpTransport) counts(ctx context.Context, r taskRef) (array.Counts, err
 // rowBatch is the number of elements whose error messages one request reads.
 const rowBatch = 500
 
-func (h httpTransport) rows(ctx context.Context, r taskRef, read func(submit.Row) error) error {
-	s := ops.Selection{Ref: r.Ref, Shape: *r.shape, Ranges: r.allElements()}
-	position, records := 0, make(map[string]*task.Attempt)
+func (h httpTransport) operations() ops.Queue { return h.api }
+
+func (h httpTransport) rows(ctx context.Context, r taskRef, some array.Range, read func(submit.Row) error) error {
+	s := ops.Selection{Ref: r.Ref, Shape: *r.shape, Ranges: []array.Range{some}}
+	position, records := some.First, make(map[string]*task.Attempt)
 	return h.api.ElementResults(ctx, s, func(e ops.ElementResult) error {
 		row := submit.Row{Position: position, Status: task.Status(e.State), Result: e.Result}
 		position++
 		if _, isRead := records[e.ID]; !isRead && (row.Status != task.StatusDone || len(row.Result) == 0) {
 			next := s
-			next.Ranges = []array.Range{{First: row.Position, Last: min(row.Position+rowBatch, r.shape.Count) - 1}}
+			next.Ranges = []array.Range{{First: row.Position, Last: min(row.Position+rowBatch, some.Last+1) - 1}}
 			list, err := h.api.Elements(ctx, next)
 			if err != nil {
 				return err

@@ -162,6 +162,15 @@ func TestLongLibraryWorksOverHTTP(t *testing.T) {
 	c.expect("last")(flow.Wait(ctx))
 	c.expect("last")(orPanic(flow.Resume(ctx)).Wait(ctx))
 	c.expect("a+b")(orPanic(act.Task(alice, orPanic(flow.StepID(ctx, "join")))).Wait(ctx))
+	partial := mw.NewWorkflow("partial")
+	act.StepEach(partial, "parts", []string{"a", "fail", "b"})
+	flow = orPanic(partial.Submit(ctx, alice))
+	c.expect("parts")(flow.Wait(ctx))
+	results = nil
+	for result, err := range orPanic(act.Array(ctx, alice, orPanic(orPanic(flow.Resume(ctx)).StepID(ctx, "parts")))).Results(ctx) {
+		results = append(results, result, err)
+	}
+	c.expect(".2: failed: broken b <nil>")(results...)
 	c.expect("<nil> <nil>")(w.Schedule(ctx, alice, "s", mw.Cron("@yearly", time.UTC)), alice.DeleteSchedule(ctx, "s"))
 
 	interrupted := run("block")

@@ -59,6 +59,10 @@ func (r reader) counterparts(ctx context.Context, id task.ID) (decided []workflo
 	case err != nil:
 	case source.Array != nil && source.Array.Chosen && source.RetryOf != "": // earlier runs have the other elements
 		family, err = r.retries.finder.Whole(ctx, r.s, retries.LinkOf(sourceID, source))
+		i := slices.IndexFunc(family, func(run retries.Run) bool { return run.ID == sourceID })
+		if i > 0 && source.StepOf != "" && family[0].Elements != nil && family[i].Includes(family[0].Ranges()) {
+			family = family[i:] // the whole step runs again, so its earlier successes are outdated
+		}
 	default:
 		family, err = r.retries.finder.Family(ctx, r.s, sourceID, lookup.Everything)
 	}

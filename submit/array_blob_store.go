@@ -19,6 +19,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -172,6 +173,7 @@ func (a *Array) addStoredFailures(ctx context.Context, progress *array.Progress,
 // elementFiles holds the files of one element.
 type elementFiles struct {
 	Element
+	run      task.ID       // the array or retry in which the element ran
 	manifest blob.Manifest // nil if only the worker has the files
 }
 
@@ -187,6 +189,39 @@ func (a *Array) ElementFiles(ctx context.Context, progress *array.Progress, some
 	if err != nil {
 		return err
 	}
+	return cmp.Or(a.readFileTree(ctx, all, perElement, contents, read), incomplete)
+}
+
+// MergedFiles is like [Array.ElementFiles], but takes each element from the run that the outcome names. It is
+// for mw's own packages.
+func (a *Array) MergedFiles(ctx context.Context, o retries.Outcome, some []array.Range, perElement, contents bool, read func(File, io.Reader) error) error {
+	var all []elementFiles
+	var incomplete error
+	for _, id := range append(o.Retries(), a.id) {
+		ranges := retries.Intersect(some, retries.Ranges(o.Elements, func(s retries.Span) bool { return s.Run == id }))
+		if len(ranges) == 0 {
+			continue
+		}
+		run, err := a.c.Array(ctx, id)
+		if err != nil {
+			return err
+		}
+		progress, err := run.Progress(ctx)
+		if err != nil {
+			return err
+		}
+		found, missing, err := run.elementsWithFiles(ctx, progress, ranges)
+		if err != nil {
+			return err
+		}
+		all, incomplete = append(all, found...), cmp.Or(incomplete, missing)
+	}
+	slices.SortFunc(all, func(x, y elementFiles) int { return x.Position - y.Position })
+	return cmp.Or(a.readFileTree(ctx, all, perElement, contents, read), incomplete)
+}
+
+// readFileTree passes the files of the elements to the read function as one tree.
+func (a *Array) readFileTree(ctx context.Context, all []elementFiles, perElement, contents bool, read func(File, io.Reader) error) (err error) {
 	query := output.OnlyList
 	if contents {
 		query = ""
@@ -228,14 +263,14 @@ func (a *Array) ElementFiles(ctx context.Context, progress *array.Progress, some
 		if e.manifest != nil {
 			err = a.c.readStoredFiles(ctx, e.Artifacts, e.manifest, merge)
 		} else {
-			id := a.id + task.ID("."+strconv.Itoa(e.Position))
+			id := e.run + task.ID("."+strconv.Itoa(e.Position))
 			err = a.c.Handle(id).filesFromWorker(ctx, Result{Attempts: e.Number, Ended: e.Ended, Last: e.Attempt}, query, merge)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return incomplete
+	return nil
 }
 
 var (
@@ -257,7 +292,7 @@ func (a *Array) elementsWithFiles(ctx context.Context, progress *array.Progress,
 			lost = appendRange(lost, array.Range{First: e.Position, Last: e.Position})
 		case e.Files > 0:
 			e.Result = nil
-			all = append(all, elementFiles{Element: e})
+			all = append(all, elementFiles{Element: e, run: a.id})
 		}
 		return nil
 	})

@@ -37,9 +37,11 @@ func (c *Client) seal(ctx context.Context, spec task.Spec, values [][]byte) (tas
 			return spec, err
 		}
 	}
-	switch {
+	switch correction, _ := ctx.Value(correctionKey{}).(seal.Key); {
 	case spec.Seal != "":
 		return c.sealCopy(ctx, spec)
+	case correction != nil && spec.StepOf != "": // see [repair.authorizeFile]
+		return correction.Seal(spec, values, submitter.Token), nil
 	case !who.Verified, caller.Inherits(ctx), spec.Control != "", spec.RetryOf != "", spec.RetryRoot != "", spec.HookOf != "", spec.Schedule != "":
 		return spec, nil
 	}

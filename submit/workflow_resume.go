@@ -6,64 +6,152 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"time"
 
+	"github.com/mwqueue/mw/internal/policy/rerun"
 	"github.com/mwqueue/mw/internal/policy/retries"
-	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/caller"
-	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/task"
 )
 
 // ErrSucceeded reports that there is nothing to resume.
 var ErrSucceeded = errors.New("has succeeded, so there is nothing to resume")
 
-// ResumeWorkflow submits a retry of a finished workflow. The retry reuses the steps that have
-// succeeded, and has a new task for every other step. A new array has only the unsuccessful elements.
-// The changes apply to the new steps, except those that were skipped. If the workflow has been resumed
-// before, ResumeWorkflow continues from the newest run.
+// ResumeWorkflow submits a retry of a finished workflow. The retry has a new task for every unsuccessful
+// step and every step downstream of it, and reuses the other steps. An array whose inputs stay the same runs
+// only its unsuccessful elements. The changes apply to the unsuccessful steps, except those that were skipped.
+// If the workflow has been resumed before, ResumeWorkflow continues from the newest run.
 //
 // The error wraps [ErrNotEnded] while any run is unfinished, [ErrSucceeded] if nothing is left to run,
 // and [ErrNotAgain] if a step's spec or values are no longer stored.
 func (c *Client) ResumeWorkflow(ctx context.Context, id task.ID, changes retries.Changes) (*Handle, error) {
-	return c.rerunWorkflow(ctx, id, &rerun{c: c, changes: changes})
+	h, _, err := c.RepairWorkflow(ctx, id, rerun.Request{Changes: changes})
+	return h, err
 }
 
 // RepeatWorkflow is like [Client.ResumeWorkflow], but runs all steps again, with the changes.
 func (c *Client) RepeatWorkflow(ctx context.Context, id task.ID, changes retries.Changes) (*Handle, error) {
-	return c.rerunWorkflow(ctx, id, &rerun{c: c, changes: changes, all: true})
+	h, _, err := c.RepairWorkflow(ctx, id, rerun.Request{Changes: changes, All: true})
+	return h, err
 }
 
-// A rerun builds the plan for a new run of a workflow.
-type rerun struct {
-	c       *Client
-	changes retries.Changes
-	all     bool
+// RepairWorkflow is the general form of [Client.ResumeWorkflow], for mw's own packages. It also returns the plan.
+// The handle is nil after a dry run.
+func (c *Client) RepairWorkflow(ctx context.Context, id task.ID, how rerun.Request) (*Handle, []rerun.Decision, error) {
+	r := &repair{c: c, Request: how}
+	if r.Renewed == nil {
+		r.Renewed = make(map[task.ID]task.ID)
+	}
+	plan, err := r.decide(ctx, id)
+	if err != nil {
+		return nil, nil, err
+	}
+	spec, err := r.build(ctx, plan)
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(r.steps) == 0 || spec.Held || !spec.At.IsZero() {
+		whole := rerun.Decision{Name: "the workflow", Task: id, Action: rerun.Run, Reason: r.old.State, Held: spec.Held, At: spec.At}
+		plan = slices.Insert(plan, 0, whole)
+	}
+	h, err := r.submit(context.WithValue(caller.Inheriting(ctx), correctionKey{}, r.key), spec)
+	return h, plan, err
+}
+
+// A repair reads a finished workflow, passes it to the planner, and submits the new run.
+type repair struct {
+	rerun.Request
+	c *Client
 
 	old    Task // the run whose steps are examined
-	plan   []task.Step
+	steps  []*repairStep
 	reused []task.ID
-	index  map[task.ID]int     // maps the family root of each repeated step to its index in the plan
-	roots  map[task.ID]task.ID // maps the steps and their dependencies to their family roots
-	spread map[task.ID]bool    // the family roots of the steps that were arrays already
+	key    seal.Key // set if a corrected workflow needs new seals
 }
 
-func (c *Client) rerunWorkflow(ctx context.Context, id task.ID, r *rerun) (*Handle, error) {
-	ctx = caller.Inheriting(ctx)
-	steps, err := r.findRun(ctx, id)
-	if err == nil {
-		err = r.build(ctx, steps)
-	}
+// decide returns one decision for each of r.steps, followed by the dropped steps.
+func (r *repair) decide(ctx context.Context, id task.ID) (plan []rerun.Decision, err error) {
+	tasks, err := r.findRun(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	spec := r.old.Spec.Again(r.old.ID)
-	if len(spec.After) > 0 {
-		if spec.After, err = r.renew(ctx, r.old.ID, spec.After); err != nil {
+	if err := r.readSteps(ctx, tasks); err != nil {
+		return nil, err
+	}
+	var dropped []rerun.Decision
+	if r.File != nil {
+		if err := cmp.Or(r.File.Validate(), r.authorizeFile(ctx)); err != nil {
+			return nil, err
+		}
+		if dropped, err = r.applyFile(ctx); err != nil {
 			return nil, err
 		}
 	}
+	if err := r.forceRequested(); err != nil {
+		return nil, err
+	}
+	plan = rerun.Plan(r.nodes())
+	if r.old.State == string(task.StatusDone) && !slices.ContainsFunc(plan, rerun.Decision.Runs) {
+		return nil, fmt.Errorf("%s %w", r.old.ID, ErrSucceeded)
+	}
+	return append(plan, dropped...), nil
+}
+
+// forceRequested marks the steps that the request names.
+func (r *repair) forceRequested() error {
+	var names []string
+	for _, s := range r.steps {
+		if names = append(names, s.node.Name); r.All || slices.Contains(r.From, s.node.Name) {
+			s.node.Forced = "requested"
+		}
+	}
+	for _, name := range r.From {
+		if len(names) > 0 && !slices.Contains(names, name) {
+			return fmt.Errorf("%s has no step %.60q (its steps are %.300s): %w", r.old.ID, name, strings.Join(names, ", "), ErrNoTask)
+		}
+	}
+	return nil
+}
+
+// build returns the spec of the new run, and adds the gates to the plan.
+func (r *repair) build(ctx context.Context, plan []rerun.Decision) (spec task.Spec, err error) {
+	var steps []task.Step
+	for i, s := range r.steps {
+		if s.action, s.index = plan[i].Action, len(steps); s.action == rerun.Reuse {
+			mayBeInput := func(o *repairStep) bool { return o.action != rerun.Reuse && !o.old.Ended.After(s.old.Last.Started) }
+			if s.old.SpecGone && slices.ContainsFunc(r.steps[:i], mayBeInput) {
+				return spec, fmt.Errorf("%s %w: the history has not kept the dependencies of its step %s; resume it with --file", r.old.ID, ErrNotAgain, s.node.Name)
+			}
+			r.reused = append(r.reused, s.reusedAs())
+			continue
+		}
+		step, err := r.newStep(ctx, s)
+		if err != nil {
+			return spec, err
+		}
+		steps, plan[i].Held, plan[i].At = append(steps, step), step.Spec.Held, step.Spec.At
+	}
+	if spec = r.old.Spec.Again(r.old.ID); !r.All {
+		spec = rerun.KeepGates(spec, r.old.Spec, r.old.Submitted, time.Now())
+	}
+	if r.File != nil {
+		spec = r.correctWorkflow(ctx, spec)
+	}
+	if len(r.steps) > 0 { // otherwise the master never created the steps, so the spec still has the plan
+		spec.Workflow = &task.Workflow{Params: spec.Workflow.Params, Plan: steps}
+	}
+	if len(spec.After) > 0 {
+		spec.After, err = r.renew(ctx, r.old.ID, spec.After)
+	}
+	return spec, err
+}
+
+func (r *repair) submit(ctx context.Context, spec task.Spec) (*Handle, error) {
+	c := r.c
 	exclusive, err := c.checkOverlap(ctx, spec)
-	if err != nil {
+	if err != nil || r.DryRun {
 		return nil, err
 	}
 	// A unique key prevents two concurrent reruns.
@@ -71,10 +159,9 @@ func (c *Client) rerunWorkflow(ctx context.Context, id task.ID, r *rerun) (*Hand
 		spec.Key = r.old.Spec.Key
 	}
 	var h *Handle
-	if len(steps) == 0 { // the master never created the steps, so the spec still has the plan
+	if len(r.steps) == 0 {
 		h, err = c.Submit(ctx, spec)
 	} else {
-		spec.Workflow = &task.Workflow{Params: spec.Workflow.Params, Plan: r.plan}
 		h, _, err = c.SubmitWorkflow(ctx, spec, r.reused...)
 	}
 	switch {
@@ -89,8 +176,8 @@ func (c *Client) rerunWorkflow(ctx context.Context, id task.ID, r *rerun) (*Hand
 }
 
 // findRun sets r.old and returns its steps. A resume starts from the newest run that has steps, and a
-// complete repetition from the oldest.
-func (r *rerun) findRun(ctx context.Context, id task.ID) ([]Task, error) {
+// complete repetition from the given run.
+func (r *repair) findRun(ctx context.Context, id task.ID) ([]Task, error) {
 	t, _, err := r.c.Task(ctx, id)
 	if err != nil {
 		return nil, err
@@ -105,11 +192,11 @@ func (r *rerun) findRun(ctx context.Context, id task.ID) ([]Task, error) {
 	if i := slices.IndexFunc(family, func(run retries.Run) bool { return run.Status == "" }); i >= 0 {
 		return nil, r.c.unfinishedRunError(ctx, family[i].ID)
 	}
-	if !r.all {
-		slices.Reverse(family)
+	if slices.Reverse(family); r.All {
+		family = slices.Insert(family, 0, retries.Run{Link: retries.Link{ID: id}})
 	}
 	for _, run := range family {
-		if run.Status == task.StatusDone && !r.all {
+		if run.Status == task.StatusDone && !r.All && len(r.From) == 0 && r.File == nil {
 			return nil, fmt.Errorf("%s %w", run.ID, ErrSucceeded)
 		}
 		steps, err := r.c.Steps(ctx, run.ID)
@@ -137,145 +224,4 @@ func (c *Client) unfinishedRunError(ctx context.Context, id task.ID) error {
 		return conflictError(fmt.Sprintf(`%s has not ended, and has no steps yet; if its submit was interrupted, run "mw cancel %s" first`, id, id.Short()))
 	}
 	return conflictError(fmt.Sprintf("%s has not ended", id))
-}
-
-// build sorts the steps into r.plan and r.reused.
-func (r *rerun) build(ctx context.Context, steps []Task) error {
-	if err := r.readRoots(ctx, steps); err != nil {
-		return err
-	}
-	finished, done := make([]workflow.FinishedStep, len(steps)), make(map[task.ID]bool)
-	for i, s := range steps {
-		finished[i] = workflow.FinishedStep{ID: s.ID, Status: task.Status(s.State), Last: s.Last}
-		done[s.ID] = s.State == string(task.StatusDone)
-	}
-	unneeded := workflow.Unneeded(finished, func(id task.ID) bool { return done[id] })
-	// A step is newer than its dependencies, but a retry of a dependency need not be.
-	steps = slices.Clone(steps)
-	slices.SortStableFunc(steps, func(a, b Task) int { return task.CompareIDs(r.roots[a.ID], r.roots[b.ID]) })
-	r.index, r.spread = make(map[task.ID]int), make(map[task.ID]bool)
-	for _, s := range steps {
-		if s.State == "" {
-			return fmt.Errorf("%s %w: its step %s has been deleted", r.old.ID, ErrNotAgain, s.ID)
-		}
-		if !r.all && (done[s.ID] || unneeded[s.ID]) {
-			r.reused = append(r.reused, s.ID)
-		} else if err := r.add(ctx, s); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// readRoots fills in r.roots.
-func (r *rerun) readRoots(ctx context.Context, steps []Task) error {
-	r.roots = make(map[task.ID]task.ID, len(steps))
-	for _, s := range steps {
-		r.roots[s.ID] = retries.LinkOf(s.ID, s.Spec).FamilyRoot()
-	}
-	var others []task.ID
-	for _, s := range steps {
-		for _, a := range s.Spec.After {
-			if r.roots[a.Task] == "" {
-				r.roots[a.Task], others = a.Task, append(others, a.Task)
-			}
-		}
-	}
-	found, err := r.c.Specs(ctx, others)
-	for _, t := range found {
-		r.roots[t.ID] = retries.LinkOf(t.ID, t.Spec).FamilyRoot()
-	}
-	return err
-}
-
-// add adds a step to the plan, unless it has succeeded in a retry.
-func (r *rerun) add(ctx context.Context, s Task) error {
-	family, err := r.c.Retries().Family(ctx, s.ID, lookup.Everything)
-	if err != nil {
-		return fmt.Errorf("submit: %s: %w", s.ID, err)
-	}
-	o := family.Outcome()
-	switch {
-	case o.Status == "":
-		return conflictError(fmt.Sprintf("%s has not ended", o.Decider))
-	case o.Succeeded() && !r.all:
-		r.reused = append(r.reused, o.Decider)
-		return nil
-	}
-	step := task.Step{Name: cmp.Or(s.Spec.Step, s.Spec.Name, s.ID.Short())}
-	if step.Spec, err = s.Repeat(); err != nil {
-		return err
-	}
-	if step.Spec.RetryPartial = false; s.Spec.Unique && s.Spec.KeyFor == 0 {
-		step.Spec.Key, step.Spec.Unique = s.Spec.Key, true
-	}
-	if r.all || o.Status != task.StatusSkipped {
-		step.Spec = r.changes.Apply(step.Spec)
-	}
-	if err := r.linkDependencies(ctx, s, &step); err != nil {
-		return err
-	}
-	if step.Spec.Array != nil {
-		if err := r.chooseElements(ctx, s, &step, family); err != nil {
-			return err
-		}
-	}
-	root := r.roots[s.ID]
-	r.index[root], r.spread[root], r.plan = len(r.plan), step.Spec.Array != nil, append(r.plan, step)
-	return nil
-}
-
-// linkDependencies makes a new step depend on the new tasks of its dependencies.
-func (r *rerun) linkDependencies(ctx context.Context, s Task, step *task.Step) (err error) {
-	var existing, elementWise []task.After
-	for _, a := range s.Spec.After {
-		i, isRepeated := r.index[r.roots[a.Task]]
-		switch {
-		// The new array may lack elements that this step needs. The old array counts the new one as its retry.
-		case a.Each == task.EachElement && (!isRepeated || !r.all && r.spread[r.roots[a.Task]]):
-			elementWise = append(elementWise, a)
-		case isRepeated:
-			step.After = append(step.After, task.StepAfter{Step: i, If: a.If, Each: a.Each})
-			if a.Each == task.EachItem {
-				step.Spec = workflow.WithArray(step.Spec, nil)
-			}
-		default:
-			existing = append(existing, a)
-		}
-	}
-	if step.Spec.After = nil; len(existing) > 0 {
-		step.Spec.After, err = r.renew(ctx, s.ID, existing)
-	}
-	step.Spec.After = append(step.Spec.After, elementWise...)
-	return err
-}
-
-// renew updates the dependencies of a task on tasks that do not run again.
-func (r *rerun) renew(ctx context.Context, of task.ID, after []task.After) ([]task.After, error) {
-	renewed, unmet, err := r.c.Renew(ctx, after, make(map[task.ID]task.ID))
-	if err != nil || unmet == "" {
-		return renewed, err
-	}
-	if slices.ContainsFunc(after, func(a task.After) bool { return a.If == task.IfFailed }) && of != r.old.ID {
-		return after, nil // the step handles a failure that has not happened, so it may be skipped
-	}
-	return nil, fmt.Errorf("%s %w: %s", of, ErrNotAgain, unmet)
-}
-
-// chooseElements stores the elements that must run again in a step that is an array.
-func (r *rerun) chooseElements(ctx context.Context, s Task, step *task.Step, family lookup.Family) error {
-	ranges := family.Outcome().Unsuccessful()
-	if r.all {
-		ranges = retries.Ranges(family[0].Elements, func(retries.Span) bool { return true })
-	}
-	a, err := r.c.Array(ctx, s.ID)
-	if errors.Is(err, ErrNoTask) || err == nil && len(ranges) == 0 {
-		return fmt.Errorf("%s %w: the history does not keep the elements of an array", s.ID, ErrNotAgain)
-	}
-	if err != nil {
-		return err
-	}
-	shape, e, err := a.Again(ctx, ranges)
-	step.Spec.Array, step.Values, step.Chosen = &shape, e.Values, workflow.Chosen(e.Chosen)
-	return err
 }

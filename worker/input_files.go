@@ -116,6 +116,7 @@ func hasStoredArguments(spec task.Spec) bool {
 type fileList struct {
 	entries []blob.Entry
 	keys    map[blob.Ref]string
+	warning string // describes files that a chain of inheritance does not pass on
 }
 
 // add adds a manifest whose blobs are in the given namespace.
@@ -194,6 +195,7 @@ func (w *Worker) listInputs(ctx context.Context, a *attempt) (l fileList, err er
 		if err != nil {
 			return l, err
 		}
+		l.warning = inherited.warning
 		l.add(inherited.entries, func(ref blob.Ref) string { return inherited.keys[ref] })
 	}
 	l.entries, err = blob.NewManifest(l.entries)

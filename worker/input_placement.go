@@ -27,6 +27,7 @@ type placedInputs struct {
 	root    *os.Root
 	entries []blob.Entry
 	stats   []unix.Stat_t // by index; set only for regular files and directories
+	warning string        // see [fileList]
 }
 
 // placeInputs copies an attempt's input files into its scratch directory. It returns nil if there
@@ -37,10 +38,10 @@ func (w *Worker) placeInputs(ctx context.Context, a *attempt, dir string) (p *pl
 	}
 	defer a.showTransfer("downloading inputs")()
 	l, err := w.listInputs(ctx, a)
-	if err != nil || len(l.entries) == 0 {
+	if err != nil || len(l.entries) == 0 && l.warning == "" {
 		return nil, err
 	}
-	p = &placedInputs{entries: l.entries, stats: make([]unix.Stat_t, len(l.entries))}
+	p = &placedInputs{warning: l.warning, entries: l.entries, stats: make([]unix.Stat_t, len(l.entries))}
 	if p.root, err = os.OpenRoot(dir); err != nil {
 		return nil, err
 	}

@@ -69,6 +69,7 @@ type savedAttempt struct {
 	Scratch, Results, JobFiles *savedScratch
 	Inputs                     []blob.Entry
 	InputStats                 []unix.Stat_t
+	InputWarning               string
 	Socket                     handover.FD
 	SocketPath                 string
 	Cgroup                     *cgroup.Group
@@ -141,7 +142,7 @@ func (c *runningCommand) save(h *handover.Handover) (s savedAttempt, ok bool) {
 		s.Assignment, s.Slot = []byte(c.unit.assigned.Data), c.unit.slot
 	}
 	if l.inputs != nil {
-		s.Inputs, s.InputStats = l.inputs.entries, l.inputs.stats
+		s.Inputs, s.InputStats, s.InputWarning = l.inputs.entries, l.inputs.stats, l.inputs.warning
 	}
 	if l.socket != nil {
 		s.Socket, s.SocketPath = l.socket.Save(h), l.socket.Path

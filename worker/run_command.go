@@ -199,6 +199,7 @@ func (w *Worker) awaitCommand(live, ctx context.Context, a *attempt, l *launch) 
 	}
 	if l.inputs != nil {
 		l.inputs.removeUnchanged()
+		r.Warning = strings.Trim(r.Warning+"; "+l.inputs.warning, "; ")
 	}
 	if scratch != nil && !scratch.isPristine() {
 		warnAboutUnreadableFiles(dir, &r)

@@ -78,6 +78,7 @@ type ElementFilesQuery struct {
 	RefQuery
 	PerElement bool `query:"per_element" doc:"Put each element's files in a directory that is named after its number."`
 	Contents   bool `query:"contents" doc:"Send each file's content after its entry."`
+	Retries    bool `query:"retries" doc:"Take each element from the run that determines its state, counting retries and resumes."`
 	Body       ElementFilter
 }
 

@@ -23,6 +23,10 @@ var (
 		Name: "resumeTask", Method: "POST", Path: "/v1/tasks/{id}/resume", Role: auth.User, Own: true, Once: true, Receipt: true,
 		Summary: "Submit again what did not succeed in a workflow, array or task, and stream the new tasks",
 	}
+	ResumeTasks = Stream[Body[Repair], ResumeReport, None]{
+		Name: "resumeTasks", Method: "POST", Path: "/v1/tasks/resume", Role: auth.User, Once: true, Receipt: true, MaxBody: MaxArrayBody,
+		Summary: "Resume workflows, arrays and tasks, or stream the plan for doing so",
+	}
 	ListSteps = Call[TaskPath, Steps]{
 		Name: "listSteps", Method: "GET", Path: "/v1/tasks/{id}/steps", Role: auth.Viewer,
 		Summary: "List the steps of a workflow with their states and durations",
@@ -67,6 +71,22 @@ type SubmittedWorkflow struct {
 type Resume struct {
 	TaskPath
 	Body retries.Changes
+}
+
+// A Repair selects the work to resume. Work that several IDs select runs once.
+type Repair struct {
+	IDs      IDs             `json:"ids" doc:"Workflows, steps, arrays or tasks."`
+	Changes  retries.Changes `json:"changes,omitzero" doc:"New settings for the unsuccessful tasks."`
+	From     []string        `json:"from,omitempty" doc:"Steps that run again even if they have succeeded."`
+	DryRun   bool            `json:"dry_run,omitempty" doc:"Return the plan, and submit nothing."`
+	Workflow *Workflow       `json:"workflow,omitempty" doc:"A corrected workflow, with all parameters. Its changed steps run again."`
+	Spec     *task.Spec      `json:"spec,omitempty" doc:"A corrected workflow in its stored form."`
+}
+
+// A ResumeReport holds a new task, a plan or a refusal.
+type ResumeReport struct {
+	ops.Rerun
+	Error *Problem `json:"error,omitempty" doc:"Why the task was not resumed."`
 }
 
 // Steps lists the steps of a workflow, each after its dependencies.

@@ -164,6 +164,7 @@ func (d Direct) ReadFiles(ctx context.Context, r submit.Result, read func(submit
 type FileOptions struct {
 	PerElement bool `json:"per_element,omitempty"` // Put each element's files in a directory that is named after its number.
 	Contents   bool `json:"contents,omitempty"`    // Read the contents, not only the names.
+	Retries    bool `json:"retries,omitempty"`     // Take each element from the run that determines its state.
 }
 
 // ElementFiles passes the files of the selected elements to the read function. See
@@ -171,6 +172,9 @@ type FileOptions struct {
 func (d Direct) ElementFiles(ctx context.Context, s Selection, how FileOptions, read func(submit.File, io.Reader) error) error {
 	if err := d.load(ctx, &s); err != nil {
 		return err
+	}
+	if how.Retries {
+		return d.mergedFiles(ctx, s, how, read)
 	}
 	return s.array.ElementFiles(ctx, s.progress, s.Ranges, how.PerElement, how.Contents, read)
 }

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/rerun"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/record/owners"
 	"github.com/mwqueue/mw/internal/record/signals"
@@ -80,6 +81,7 @@ type Controller interface {
 	RequestCancel(ctx context.Context, ref Ref) (request Ref, err error)
 	AwaitCancel(ctx context.Context, ref, request Ref) error
 	Resume(ctx context.Context, id task.ID, changes retries.Changes) ([]Rerun, error)
+	ResumeMany(ctx context.Context, ids []task.ID, how rerun.Request, report func(Rerun, error)) error
 	Retry(ctx context.Context, targets Targets, report func(of task.ID, as Ref, err error) error) error
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/mwqueue/mw/internal/policy/rerun"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/submit"
@@ -16,149 +17,129 @@ import (
 // A Rerun pairs a task with the new task that repeats it.
 type Rerun struct {
 	Of task.ID `json:"of"` // The original task.
-	As Ref     `json:"as"` // The new task.
+	As Ref     `json:"as"` // The new task. Its ID is empty in a dry run.
+
+	// In a dry run, Plan has every step. Otherwise it has up to 20 steps that wait or repeat successful work.
+	Plan []rerun.Decision `json:"plan,omitempty"`
 }
 
-// Resume submits again exactly what did not succeed in a finished task, array or workflow, and returns
-// the new tasks. After an error, it returns those that it has submitted.
+// maxNotable limits [Rerun].Plan, which must fit into a receipt.
+const maxNotable = 20
+
+// Resume is like [Direct.ResumeMany] for one task. After an error, it returns the tasks that it has submitted.
+func (d Direct) Resume(ctx context.Context, id task.ID, changes retries.Changes) (reruns []Rerun, err error) {
+	var refused error
+	err = d.ResumeMany(ctx, []task.ID{id}, rerun.Request{Changes: changes}, func(r Rerun, err error) {
+		if refused = cmp.Or(refused, err); r.As.ID != "" {
+			reruns = append(reruns, r)
+		}
+	})
+	return reruns, cmp.Or(err, refused)
+}
+
+// ResumeMany repairs finished tasks, arrays and workflows as package rerun decides. Work that several IDs
+// select runs once. The report function receives each new task and each refusal. A refusal wraps
+// [submit.ErrSucceeded] if there is nothing to run.
 //
 // A workflow gets one new run; see [submit.Client.ResumeWorkflow]. Resuming a step resumes its workflow.
-// Any other task is retried together with the dependents that were skipped because of it. An array
-// runs only its unsuccessful elements. The changes do not apply to skipped tasks.
+// Any other task is retried together with its dependents.
 //
 // The new tasks keep their owners. A verified caller resumes only the dependents that have the task's
 // owner, because the API has checked the caller's permission only for that owner.
-//
-// The error wraps [submit.ErrSucceeded] if there is nothing to run.
-func (d Direct) Resume(ctx context.Context, id task.ID, changes retries.Changes) ([]Rerun, error) {
-	reruns, err := d.resume(caller.Inheriting(ctx), id, changes)
-	_ = d.auditTasks(ctx, nil, "resume", "", views(reruns, func(r Rerun) task.ID { return r.Of })...)
-	return reruns, err
-}
-
-func (d Direct) resume(ctx context.Context, id task.ID, changes retries.Changes) ([]Rerun, error) {
-	if err := changes.Validate(); err != nil {
-		return nil, InvalidError(err.Error())
-	}
-	t, _, err := d.Task(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	if t.Spec.Workflow == nil && t.Spec.StepOf == "" {
-		return d.resumeTask(ctx, t, changes)
-	}
-	id = cmp.Or(t.Spec.StepOf, id)
-	h, err := d.ResumeWorkflow(ctx, id, changes)
-	if h == nil {
-		return nil, err
-	}
-	return []Rerun{{id, newRef(h)}}, err
-}
-
-func (d Direct) resumeTask(ctx context.Context, t submit.Task, changes retries.Changes) (reruns []Rerun, err error) {
-	if t.Spec.Control != "" {
-		_, err := t.Repeat()
-		return nil, err
-	}
-	ids, err := d.unsuccessful(ctx, t)
-	if err != nil {
-		return nil, err
-	}
-	var refused error
-	r := retrier{Direct: d, matched: true, changes: changes, keepsSkipped: true, retries: make(map[task.ID]task.ID), partial: make(map[task.ID]task.ID)}
-	r.report = func(of task.ID, as Ref, err error) error {
-		if err == nil {
-			reruns = append(reruns, Rerun{of, as})
-		} else if refused == nil && (len(reruns) == 0 || !errors.Is(err, ErrWouldSkip)) { // A dependent may also need another task that has failed.
-			refused = err
+func (d Direct) ResumeMany(ctx context.Context, ids []task.ID, how rerun.Request, report func(Rerun, error)) error {
+	var resumed []task.ID
+	err := d.resume(ctx, ids, how, func(r Rerun, err error) {
+		if r.As.ID != "" {
+			resumed = append(resumed, r.Of)
+			r.Plan = slices.DeleteFunc(r.Plan, func(s rerun.Decision) bool {
+				return !s.Repeats && !s.Held && s.At.IsZero() && s.Action != rerun.Drop
+			})
+			r.Plan = r.Plan[:min(len(r.Plan), maxNotable)]
 		}
-		return nil
+		report(r, err)
+	})
+	_ = d.auditTasks(ctx, nil, "resume", "", resumed...)
+	return err
+}
+
+func (d Direct) resume(ctx context.Context, ids []task.ID, how rerun.Request, report func(Rerun, error)) error {
+	if err := how.Changes.Validate(); err != nil {
+		return InvalidError(err.Error())
 	}
+	if how.File != nil && (how.File.Workflow == nil || len(how.File.Workflow.Plan) == 0) {
+		return InvalidError("the corrected workflow has no steps")
+	}
+	selected, err := d.readWork(ctx, ids)
+	if err != nil {
+		return err
+	}
+	var tasks, workflows []work
+	for _, id := range ids {
+		switch w, exists := selected[id]; {
+		case !exists:
+			report(Rerun{Of: id}, fmt.Errorf("submit: %s: %w", id, submit.ErrNoTask))
+		case w.refusal != nil:
+			report(Rerun{Of: id}, w.refusal)
+		case w.workflow.ID != "":
+			workflows = append(workflows, w)
+		case how.File != nil || len(how.From) > 0:
+			return InvalidError(fmt.Sprintf(`%s is not a workflow, so it has no steps to choose or correct; "mw retry" repeats a task`, id))
+		default:
+			tasks = append(tasks, w)
+		}
+	}
+	covered, err := d.resumeTasks(caller.Inheriting(ctx), tasks, how, report)
+	if err != nil {
+		return err
+	}
+	slices.SortFunc(workflows, func(a, b work) int { return task.CompareIDs(a.workflow.FamilyRoot(), b.workflow.FamilyRoot()) })
+	for _, w := range workflows {
+		if root := w.workflow.FamilyRoot(); !covered[root] && ctx.Err() == nil {
+			covered[root] = true
+			h, plan, err := d.RepairWorkflow(ctx, w.workflow.ID, how)
+			report(Rerun{w.workflow.ID, newRef(h), plan}, err)
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// A work identifies what a selected task stands for.
+type work struct {
+	retries.Link
+	workflow retries.Link // the task itself, the workflow whose step it is, or zero
+	owner    string
+	state    task.Status
+	isArray  bool
+	refusal  error
+}
+
+// readWork reads the selected tasks. It omits the tasks that do not exist.
+func (d Direct) readWork(ctx context.Context, ids []task.ID) (map[task.ID]work, error) {
+	all, workflows := make(map[task.ID]work), make(map[task.ID]retries.Link)
 	for batch := range slices.Chunk(ids, retryBatch) {
-		if err := r.retryMany(ctx, batch); err != nil {
-			return reruns, err
-		}
-	}
-	return reruns, refused
-}
-
-// unsuccessful returns the runs to retry in order to resume t, dependencies first. A dependent counts
-// if it was skipped, even if a retry of it has failed since.
-func (d Direct) unsuccessful(ctx context.Context, t submit.Task) (ids []task.ID, err error) {
-	first := retries.LinkOf(t.ID, t.Spec).FamilyRoot()
-	var later []submit.Task
-	for other, err := range d.Client.All(ctx, submit.Query{NoControl: true, Brief: true}) {
+		tasks, err := d.Specs(ctx, batch)
 		if err != nil {
 			return nil, err
 		}
-		if task.CompareIDs(other.ID, first) < 0 {
-			break
-		}
-		if other.Spec.Owner != t.Spec.Owner && caller.From(ctx).Verified {
-			continue
-		}
-		if link := retries.LinkOf(other.ID, other.Spec); link.IsRetry() || wasSkipped(other) {
-			spec := task.Spec{After: other.Spec.After, RetryOf: link.Of, RetryRoot: link.Root, StepOf: other.Spec.StepOf}
-			later = append(later, submit.Task{ID: other.ID, State: other.State, Spec: spec})
-		}
-	}
-	members := []retries.Link{retries.LinkOf(t.ID, t.Spec)}
-	reached := map[task.ID]bool{first: true, t.ID: true}
-	needsReached := func(a task.After) bool { return reached[a.Task] && cmp.Or(a.If, task.IfDone) == task.IfDone }
-	for _, other := range slices.Backward(later) {
-		switch link := retries.LinkOf(other.ID, other.Spec); {
-		case reached[link.FamilyRoot()]:
-			reached[other.ID] = true
-		case wasSkipped(other) && other.Spec.StepOf == "" && slices.ContainsFunc(other.Spec.After, needsReached):
-			reached[other.ID], reached[link.FamilyRoot()], members = true, true, append(members, link)
+		for _, t := range tasks {
+			w := work{Link: retries.LinkOf(t.ID, t.Spec), owner: t.Spec.Owner, state: task.Status(t.State), isArray: t.Spec.Array != nil}
+			switch of := t.Spec.StepOf; {
+			case t.Spec.Control != "":
+				_, w.refusal = t.Repeat()
+			case t.Spec.Workflow != nil:
+				w.workflow = w.Link
+			case of != "" && workflows[of].ID == "":
+				parent, _, err := d.Task(ctx, of)
+				if err != nil && !errors.Is(err, submit.ErrNoTask) {
+					return nil, err
+				}
+				workflows[of] = retries.LinkOf(of, parent.Spec)
+				fallthrough
+			default:
+				w.workflow = workflows[of]
+			}
+			all[t.ID] = w
 		}
 	}
-	for i, member := range members {
-		family, err := d.Retries().Whole(ctx, member)
-		if err != nil {
-			return nil, fmt.Errorf("submit: %s: %w", member.ID, err)
-		}
-		switch o := family.Outcome(); {
-		case o.Status == "" && i == 0:
-			return nil, NotEndedError(o.Decider)
-		case o.Failed() && o.Elements != nil && o.IsArray:
-			ids = append(ids, o.Task) // Only the first run has the values of all elements.
-		case o.Failed():
-			ids = append(ids, o.Decider)
-		}
-	}
-	if len(ids) == 0 {
-		return nil, fmt.Errorf("%s %w", t.ID, submit.ErrSucceeded)
-	}
-	return ids, nil
-}
-
-// wasSkipped reports whether a task or some of its elements may have been skipped.
-func wasSkipped(t submit.Task) bool {
-	return t.State == string(task.StatusSkipped) || t.State == string(task.StatusFailed) && t.Spec.Source(task.EachElement) != ""
-}
-
-// change applies the retrier's changes to the retry of t.
-func (r *retrier) change(t submit.Task, spec task.Spec) task.Spec {
-	if r.keepsSkipped && t.State == string(task.StatusSkipped) {
-		return spec
-	}
-	return r.changes.Apply(spec)
-}
-
-// repeatWorkflow retries a workflow with all of its steps. If a filter matched the workflow, only its
-// unsuccessful steps run again.
-func (r *retrier) repeatWorkflow(ctx context.Context, t submit.Task) (Ref, error) {
-	rerun := r.RepeatWorkflow
-	if r.matched && t.State != string(task.StatusDone) {
-		rerun = r.ResumeWorkflow
-	}
-	h, err := rerun(ctx, t.ID, r.changes)
-	if err == nil {
-		r.retries[t.ID] = h.ID()
-	}
-	if r.matched && errors.Is(err, submit.ErrSucceeded) {
-		err = nil
-	}
-	return newRef(h), err
+	return all, nil
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/submit"
@@ -32,7 +33,8 @@ const retryBatch = 100
 
 // Retry submits finished tasks again as new tasks. A new task keeps only a unique key; see
 // [submit.Client.Resubmit]. It depends on the retries of its original's dependencies. Dependencies
-// are retried before their dependents, whatever the order of the targets.
+// are retried before their dependents, whatever the order of the targets. Targets that overlap, such as a
+// workflow and its step, share one new task.
 //
 // Retry calls the report function with each new task or error, and stops if that function returns an
 // error. Tasks that a user named are reported in the given order, and arrays among them are retried
@@ -56,11 +58,23 @@ func (d Direct) retry(ctx context.Context, targets Targets, report func(of task.
 	if err := targets.Changes.Validate(); err != nil {
 		return InvalidError(err.Error())
 	}
+	r := retrier{Direct: d, report: report, matched: targets.Matched, changes: targets.Changes, retries: make(map[task.ID]task.ID), partial: make(map[task.ID]task.ID)}
+	merged, covers, err := r.mergeOverlaps(ctx, targets.IDs)
+	if err != nil {
+		return err
+	}
+	if targets.IDs = merged; !targets.Matched {
+		r.report = func(target task.ID, as Ref, refusal error) (err error) {
+			for i := 0; i < len(covers[target]) && err == nil; i++ {
+				err = report(covers[target][i], as, refusal)
+			}
+			return err
+		}
+	}
 	order, arrays, err := d.retryOrder(ctx, targets.IDs)
 	if err != nil {
 		return err
 	}
-	r := retrier{Direct: d, report: report, matched: targets.Matched, changes: targets.Changes, retries: make(map[task.ID]task.ID), partial: make(map[task.ID]task.ID)}
 	if !targets.Matched {
 		return r.retryNamed(ctx, targets.IDs, order)
 	}
@@ -123,8 +137,9 @@ type retrier struct {
 	report  func(of task.ID, as Ref, err error) error
 	matched bool
 
-	changes      retries.Changes
-	keepsSkipped bool // The changes do not apply to skipped tasks.
+	changes retries.Changes
+	planned map[task.ID]*lineage // The plan of a resume, by the run to retry.
+	resumes map[task.ID]bool     // The workflows that are resumed in place of their selected steps.
 
 	retries map[task.ID]task.ID // Maps each task to its retry, if that includes all elements.
 	partial map[task.ID]task.ID // Maps each family's first run to a retry of its unsuccessful elements.
@@ -252,9 +267,10 @@ func (r *retrier) resubmitArray(ctx context.Context, id task.ID, spec task.Spec)
 		return Ref{}, err
 	}
 	all := Count(s.Ranges)
-	if rest := family.Outcome().Unsuccessful(); r.matched && len(rest) > 0 {
+	narrows := r.matched && !r.repeats(id)
+	if rest := family.Outcome().Unsuccessful(); narrows && len(rest) > 0 {
 		s.Ranges = rest
-	} else if r.matched && r.partial[spec.RetryRoot] != "" && family[0].Status != task.StatusDone {
+	} else if narrows && r.partial[spec.RetryRoot] != "" && family[0].Status != task.StatusDone {
 		return Ref{}, nil
 	}
 	ref, err := r.resubmitElements(ctx, s, spec, family[0])
@@ -276,6 +292,9 @@ func (r *retrier) prepare(ctx context.Context, t submit.Task) (task.Spec, error)
 	for i, a := range spec.After {
 		if as := r.partial[a.Task]; as != "" && cmp.Or(a.If, task.IfDone) != task.IfDone {
 			spec.After[i].Task = as
+		}
+		if a.Each == task.EachItem && r.planned != nil && r.retries[a.Task] != "" {
+			spec = workflow.WithArray(spec, nil) // The items may change.
 		}
 	}
 	return r.renewDependencies(ctx, r.change(t, spec), r.retries)

@@ -72,14 +72,19 @@ func (d Direct) checkFirstRuns(ctx context.Context, ids ...task.ID) error {
 }
 
 // TaskWithKey returns the task that stands for an idempotency key. For a single task, that is the run
-// that decides its outcome. For an array, it is the first run, because a retry may lack elements.
+// that decides its outcome. For an array, it is the first run, because a retry may lack elements. The key
+// of a workflow or step refers to the workflow's newest run.
 func (d Direct) TaskWithKey(ctx context.Context, key string) (task.ID, error) {
 	id, err := d.Client.TaskWithKey(ctx, key)
 	if err != nil {
 		return "", err
 	}
+	holder := id
+	if id, err = d.newestRun(ctx, holder); err != nil {
+		return "", err
+	}
 	o, err := d.Retries().Outcome(ctx, id, lookup.Everything)
-	if err == nil && o.IsArray && o.Root != id { // a retry has taken over a unique key
+	if err == nil && o.IsArray && o.Root != id && id == holder { // a retry has taken over a unique key
 		o, err = d.Retries().Outcome(ctx, o.Root, lookup.Everything)
 	}
 	switch {
@@ -98,13 +103,20 @@ func (d Direct) TaskWithKey(ctx context.Context, key string) (task.ID, error) {
 // still supplies elements, because that array's outcome counts them.
 func (d Direct) Distinct(ctx context.Context, q submit.Query) (ids []task.ID, err error) {
 	q.NoControl, q.Brief = true, true
-	omit := make(map[task.ID]bool)
+	omit, repeatedIn := make(map[task.ID]bool), make(map[task.ID]task.ID)
 	var arrays []task.ID // the arrays that may need retries
 	for t, err := range d.Client.All(ctx, q) {
 		if err != nil {
 			return nil, err
 		}
 		ids = append(ids, t.ID)
+		if root := retries.LinkOf(t.ID, t.Spec).FamilyRoot(); t.Spec.StepOf != "" {
+			if run := repeatedIn[root]; run != "" && run != t.Spec.StepOf {
+				omit[t.ID] = true // A later run of the workflow has repeated the whole step.
+			} else if t.Spec.Array == nil || !t.Spec.Array.Chosen {
+				repeatedIn[root] = t.Spec.StepOf
+			}
+		}
 		if (t.Spec.Array != nil || t.Elements != nil) && t.State != string(task.StatusDone) {
 			arrays = append(arrays, t.ID)
 		} else if t.Retried() {

@@ -33,6 +33,9 @@ type Step struct {
 	// Reused is true if the task is older than the workflow, as after a resume.
 	Reused bool `json:"reused,omitempty"`
 
+	// ReusedElements is the number of further elements that succeeded in earlier runs of a resumed array.
+	ReusedElements int `json:"reused_elements,omitempty"`
+
 	// Took is the run time of the last or current attempt. For an array, it is the time since the
 	// array's last dependency finished.
 	Took task.Duration `json:"took,omitzero"`
@@ -55,7 +58,7 @@ func (d Direct) Steps(ctx context.Context, id task.ID) ([]Step, error) {
 	steps := make([]Step, len(tasks))
 	for i, t := range newTasks(tasks, now) {
 		s := Step{Name: cmp.Or(t.Spec.Step, t.Spec.Name), Task: t, Reused: task.CompareIDs(t.ID, id) < 0}
-		ended[t.ID] = t.Ended
+		ended[t.ID], s.ReusedElements = t.Ended, d.reusedElements(ctx, t)
 		var began time.Time
 		switch end := cmp.Or(t.Ended, now); {
 		case t.State == "":

@@ -112,7 +112,7 @@ func (c *Client) ReadFiles(ctx context.Context, r submit.Result, read func(submi
 // unless the stream broke inside a file that the callback was reading.
 func (c *Client) ElementFiles(ctx context.Context, s ops.Selection, how ops.FileOptions, read func(submit.File, io.Reader) error) error {
 	q := elementQuery(s)
-	in := api.ElementFilesQuery{RefQuery: q.RefQuery, PerElement: how.PerElement, Contents: how.Contents, Body: q.Body}
+	in := api.ElementFilesQuery{RefQuery: q.RefQuery, PerElement: how.PerElement, Contents: how.Contents, Retries: how.Retries, Body: q.Body}
 	delivered := make(map[string]bool)
 	return c.retry(ctx, api.Route(api.ReadElementFiles), func(base string) error {
 		frames, err := openStream(ctx, c, base, api.ReadElementFiles, in)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/rerun"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/task"
 )
@@ -46,6 +47,26 @@ func (c *Client) Resume(ctx context.Context, id task.ID, changes retries.Changes
 		return nil
 	})
 	return reruns, err
+}
+
+// ResumeMany implements [ops.Controller].
+func (c *Client) ResumeMany(ctx context.Context, ids []task.ID, how rerun.Request, report func(ops.Rerun, error)) error {
+	if len(ids) == 1 && len(how.From) == 0 && how.File == nil && !how.DryRun { // Masters of 1.1 have only this route.
+		reruns, err := c.Resume(ctx, ids[0], how.Changes)
+		for _, r := range reruns {
+			report(r, nil)
+		}
+		if err != nil {
+			report(ops.Rerun{Of: ids[0]}, err)
+		}
+		return nil
+	}
+	in := api.Repair{IDs: ids, Changes: how.Changes, From: how.From, DryRun: how.DryRun, Spec: how.File}
+	_, err := stream(ctx, c, api.ResumeTasks, fixed(api.Body[api.Repair]{Body: in}), func(r api.ResumeReport) error {
+		report(r.Rerun, r.Error.Err())
+		return nil
+	})
+	return err
 }
 
 // Steps implements [ops.Workflows].

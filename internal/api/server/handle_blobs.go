@@ -99,11 +99,14 @@ func admitInputs(ctx context.Context, spec task.Spec) error {
 
 func (c *call) readElementFiles(ctx context.Context, in api.ElementFilesQuery, send func(api.FileEntry) error) (api.None, error) {
 	s, err := c.selectElements(ctx, in.RefQuery, in.Body)
+	if err == nil && in.Retries {
+		s, err = c.widen(ctx, s, in.Body)
+	}
 	if err != nil {
 		return acknowledge(err)
 	}
 	frames := frameWriter(func(data []byte) error { return send(api.FileEntry{Data: data}) })
-	how := ops.FileOptions{PerElement: in.PerElement, Contents: in.Contents}
+	how := ops.FileOptions{PerElement: in.PerElement, Contents: in.Contents, Retries: in.Retries}
 	return acknowledge(c.queue.ElementFiles(ctx, s, how, func(f submit.File, content io.Reader) error {
 		err := send(api.FileEntry{File: new(api.NewFile(f))})
 		if err == nil && in.Contents {

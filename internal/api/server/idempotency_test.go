@@ -39,6 +39,7 @@ func TestRepeatedRequestCreatesNothing(t *testing.T) {
 		"tasks/" + failed() + "/retry",
 		"tasks/" + failed() + "/resume",
 		"tasks/" + failed() + `/elements/retry {"select":["1"]}`,
+		`tasks/resume {"ids":[` + failed() + `]}`,
 		`tasks/retry {"ids":[` + failed() + `]}`,
 		"schedules/s/run",
 		`schedules/s/backfill {"from":"2020-01-01T00:00:00Z","to":"2020-01-02T00:00:00Z"}`,

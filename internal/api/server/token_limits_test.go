@@ -74,7 +74,7 @@ func TestScopeAppliesToStoredWork(t *testing.T) {
 		for _, action := range []string{"retry", "resume", "cancel", "release", "edit", "signal", "elements/retry"} {
 			f.expect(403, "run commands", "web", "POST /v1/tasks/"+id.Short()+"/"+action, "")
 		}
-		for route, fields := range map[string]string{"retry": "", "control": `,"action":"release"`, "edit": `,"edit":{"priority":1}`} {
+		for route, fields := range map[string]string{"retry": "", "resume": "", "control": `,"action":"release"`, "edit": `,"edit":{"priority":1}`} {
 			f.expect(200, "run commands", "web", "POST /v1/tasks/"+route, fmt.Sprintf(`{"ids":[%q]%s}`, id, fields))
 		}
 	}

@@ -203,6 +203,7 @@ func testResume(c *cluster, p *tab, s scene) {
 		p.visit("?problems=all")
 		p.follow(`#problems a[href="#/tasks/` + tt.id + `"]`)
 		p.use("Resume")
+		p.until("the dialog shows the plan", `$('.resume-plan li')`)
 		p.confirm("Resumed " + tt.kind + " " + tt.id)
 		p.shows(tt.result, "Original and retries")
 		p.until("it has succeeded", `textOf($('.heading .state')) === 'done'`)

@@ -363,6 +363,15 @@ export interface Refs {
   "refs": Array<string> | null;
 }
 
+export interface Repair {
+  "changes"?: RetriesChanges;
+  "dry_run"?: boolean;
+  "from"?: Array<string>;
+  "ids": Array<string> | null;
+  "spec"?: TaskSpec;
+  "workflow"?: Workflow;
+}
+
 export interface Replaced {
   "replaced"?: OpsSchedule;
 }
@@ -377,6 +386,13 @@ export interface Reports {
 
 export interface ResolvedDependencies {
   "after": Array<TaskAfter> | null;
+}
+
+export interface ResumeReport {
+  "as": OpsRef;
+  "error"?: Problem;
+  "of": string;
+  "plan"?: Array<RerunDecision>;
 }
 
 export interface SchedulePage {
@@ -1277,6 +1293,7 @@ export interface OpsRef {
 export interface OpsRerun {
   "as": OpsRef;
   "of": string;
+  "plan"?: Array<RerunDecision>;
 }
 
 export interface OpsRun {
@@ -1358,6 +1375,7 @@ export interface OpsSignalRequest {
 export interface OpsStep {
   "name": string;
   "reused"?: boolean;
+  "reused_elements"?: number;
   "task": OpsTask;
   "took"?: string | number;
 }
@@ -1531,6 +1549,16 @@ export interface OwnersState {
   "quota"?: Record<string, number>;
   "usage": number;
   "waiting": number;
+}
+
+export interface RerunDecision {
+  "action": string;
+  "at"?: string;
+  "held"?: boolean;
+  "name": string;
+  "reason": string;
+  "repeats"?: boolean;
+  "task"?: string;
 }
 
 export interface RetriesChanges {

@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/policy/rerun"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/lookup"
@@ -178,10 +179,10 @@ func (d Reader) findSources(ctx context.Context, dependency task.After, id task.
 				found[position], sources[s.Run][position] = true, letter
 			}
 		}
-		if !a.spec.Array.Chosen || a.spec.RetryOf == "" || task.CompareIDs(a.spec.RetryOf, id) >= 0 {
+		completesStep := a.spec.StepOf != "" && !a.spec.RetryPartial // the last of several retries of some elements
+		if id = rerun.Earlier(id, a.spec); id == "" || a.spec.RetryOf == "" && !completesStep {
 			return shape, sources, nil
 		}
-		id = a.spec.RetryOf
 	}
 }
 

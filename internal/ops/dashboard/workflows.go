@@ -83,9 +83,13 @@ func newStepRow(s ops.Step, mayRead MayRead) StepRow {
 			r.Started = cmp.Or(t.Last.Started, r.Started)
 		}
 	}
+	if s.ReusedElements > 0 && t.Elements != nil {
+		r.Elements = new(*t.Elements)
+		r.Elements.Done += s.ReusedElements
+	}
 	switch cause := ops.Cause(t.Last); {
 	case t.Elements != nil && t.Elements.Failures() > 0:
-		r.Error = ops.ElementsCause(t.Elements)
+		r.Error = ops.ElementsCause(r.Elements)
 	case cause != "" && (mayRead(t.Owner) || t.Last.SkippedFor != ""):
 		r.Error = shorten(cause)
 	case cause != "":

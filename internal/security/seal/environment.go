@@ -75,7 +75,7 @@ func DecryptEnvironment(privateKey []byte, spec task.Spec) (entries []string, er
 
 // bindingOf returns a hash of the fields that decide what can read a task's environment.
 func bindingOf(spec task.Spec) []byte {
-	spec = covered(spec)
+	spec = Covered(spec)
 	spec.EncryptedEnv, spec.Name, spec.Array = "", "", nil
 	spec.Parent, spec.Depth = "", 0 // A submit from within a task sets them after the encryption.
 	sum := sha256.Sum256(spec.Encode())

@@ -158,7 +158,7 @@ func split(seal string) (body, after, values string) {
 }
 
 func (k Key) sealOf(spec task.Spec, values string) string {
-	body, after := k.mac("task", covered(spec).Encode(), values), ""
+	body, after := k.mac("task", Covered(spec).Encode(), values), ""
 	if len(spec.After) > 0 {
 		after = k.mac("after", task.Spec{After: spec.After}.Encode(), body)
 	}
@@ -174,9 +174,9 @@ func (k Key) mac(purpose string, object []byte, suffix string) string {
 	return encoding.EncodeToString(h.Sum(nil)[:hashSize])
 }
 
-// covered clears the fields that the first part of a seal does not cover. A new field of the spec
+// Covered clears the fields that the first part of a seal does not cover. A new field of the spec
 // is covered unless the option table marks it as unsealed.
-func covered(s task.Spec) task.Spec {
+func Covered(s task.Spec) task.Spec {
 	clearUnsealed(&s) // Hooks have their own seals.
 	if s.Array != nil {
 		shape := *s.Array

@@ -7,7 +7,7 @@ import (
 )
 
 // sharedByRoles lists the packages that the master, the worker and the client may all import.
-const sharedByRoles = "internal/store/ledger internal/store/nodes internal/policy/parent internal/data/blobstore internal/store/attempts internal/data/dependency internal/policy/retries internal/store/lookup internal/store/taskstore internal/policy/workflow coordinator task/... direct httpguard boottime machine metrics internal/security/certexpiry internal/sys/procmetrics internal/security/seal internal/store/outbox"
+const sharedByRoles = "internal/policy/rerun internal/store/ledger internal/store/nodes internal/policy/parent internal/data/blobstore internal/store/attempts internal/data/dependency internal/policy/retries internal/store/lookup internal/store/taskstore internal/policy/workflow coordinator task/... direct httpguard boottime machine metrics internal/security/certexpiry internal/sys/procmetrics internal/security/seal internal/store/outbox"
 
 // importRules limits which packages of this module a package may import. Every rule that matches
 // a package applies to it. Test files are exempt.
@@ -32,6 +32,7 @@ var importRules = []struct{ packages, mayImport, reason string }{
 
 	// Pure packages, which do no I/O.
 	{"internal/policy/workflow", "task/...", "the rules of workflows are pure"},
+	{"internal/policy/rerun", "internal/policy/retries task/...", "the planner of repairs is pure"},
 	{"internal/policy/retries", "task/...", "the definition of success is pure"},
 	{"master/board", "task task/array master/arrays internal/policy/placement", "the scheduler is pure"},
 	{"internal/policy/placement master/arrays master/schedule values", "task/...", "a pure package needs only the task types"},

@@ -366,6 +366,15 @@ Refs = TypedDict("Refs", {
     "refs": 'list[str] | None',
 })
 
+Repair = TypedDict("Repair", {
+    "changes": NotRequired['RetriesChanges'],
+    "dry_run": NotRequired['bool'],
+    "from": NotRequired['list[str]'],
+    "ids": 'list[str] | None',
+    "spec": NotRequired['TaskSpec'],
+    "workflow": NotRequired['Workflow'],
+})
+
 Replaced = TypedDict("Replaced", {
     "replaced": NotRequired['OpsSchedule'],
 })
@@ -380,6 +389,13 @@ Reports = TypedDict("Reports", {
 
 ResolvedDependencies = TypedDict("ResolvedDependencies", {
     "after": 'list[TaskAfter] | None',
+})
+
+ResumeReport = TypedDict("ResumeReport", {
+    "as": 'OpsRef',
+    "error": NotRequired['Problem'],
+    "of": 'str',
+    "plan": NotRequired['list[RerunDecision]'],
 })
 
 SchedulePage = TypedDict("SchedulePage", {
@@ -1280,6 +1296,7 @@ OpsRef = TypedDict("OpsRef", {
 OpsRerun = TypedDict("OpsRerun", {
     "as": 'OpsRef',
     "of": 'str',
+    "plan": NotRequired['list[RerunDecision]'],
 })
 
 OpsRun = TypedDict("OpsRun", {
@@ -1361,6 +1378,7 @@ OpsSignalRequest = TypedDict("OpsSignalRequest", {
 OpsStep = TypedDict("OpsStep", {
     "name": 'str',
     "reused": NotRequired['bool'],
+    "reused_elements": NotRequired['int'],
     "task": 'OpsTask',
     "took": NotRequired['str | float'],
 })
@@ -1534,6 +1552,16 @@ OwnersState = TypedDict("OwnersState", {
     "quota": NotRequired['dict[str, int]'],
     "usage": 'float',
     "waiting": 'int',
+})
+
+RerunDecision = TypedDict("RerunDecision", {
+    "action": 'str',
+    "at": NotRequired['str'],
+    "held": NotRequired['bool'],
+    "name": 'str',
+    "reason": 'str',
+    "repeats": NotRequired['bool'],
+    "task": NotRequired['str'],
 })
 
 RetriesChanges = TypedDict("RetriesChanges", {

@@ -31,9 +31,10 @@ func TaskFiles(ctx context.Context, client ops.Queue, r submit.Result) FileSourc
 }
 
 // ElementFiles returns the files of the selected array elements.
-func ElementFiles(ctx context.Context, client ops.Queue, s ops.Selection, perElement bool) FileSource {
+func ElementFiles(ctx context.Context, client ops.Queue, s ops.Selection, how ops.FileOptions) FileSource {
 	return func(contents bool, read func(submit.File, io.Reader) error) error {
-		err := client.ElementFiles(ctx, s, ops.FileOptions{PerElement: perElement, Contents: contents}, read)
+		how.Contents = contents
+		err := client.ElementFiles(ctx, s, how, read)
 		if errors.Is(err, submit.ErrFilesConflict) {
 			return cmdline.WithHint(err, "use: mw files --per-element -C DIR %s", s.ID.Short())
 		}
@@ -128,7 +129,7 @@ func (s *Canceller) arrayFiles(ctx context.Context) (FileSource, error) {
 		seen := make(map[string]task.ID)
 		for _, run := range runs {
 			run.Ranges = ops.MergeRanges(run.Ranges)
-			if err := ElementFiles(ctx, s.Client, *run, false)(contents, func(f submit.File, content io.Reader) error {
+			if err := ElementFiles(ctx, s.Client, *run, ops.FileOptions{})(contents, func(f submit.File, content io.Reader) error {
 				if other, duplicate := seen[f.Path]; duplicate && !f.Mode.IsDir() {
 					return fmt.Errorf("%s and its retry %s both have a file named %q: %w", other, run.ID, f.Path, submit.ErrFilesConflict)
 				}

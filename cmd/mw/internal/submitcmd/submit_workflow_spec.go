@@ -190,6 +190,8 @@ func readParams(c *cli.Context, file *taskfile.File) (map[string]string, error) 
 			params[name] = value
 		}
 	}
+	earlier, _ := c.Context.Value(earlierParamsKey{}).(map[string]string)
+	maps.Copy(params, earlier)
 	for _, pair := range c.StringSlice("param") {
 		name, value, ok := strings.Cut(pair, "=")
 		switch {

@@ -41,6 +41,7 @@ Examples:
 			&cli.BoolFlag{Name: "overwrite", Usage: "overwrite existing files"},
 			&cli.BoolFlag{Name: "per-element", Usage: "put each array element's files in a directory that is named after its number"},
 			&cli.IntFlag{Name: "attempt", Usage: "use the files of attempt `N`", DefaultText: "the last attempt that has files"},
+			withRetriesFlag(),
 		}, cmdline.GlobalFlags()...),
 		Action: func(c *cli.Context) error {
 			if n := c.Int("attempt"); n < 1 && c.IsSet("attempt") {
@@ -57,7 +58,11 @@ Examples:
 				return err
 			}
 			defer client.Close()
-			t, err := client.Describe(c.Context, ids[0], ops.Lookups{})
+			id, err := chooseRun(c, client, ids[0])
+			if err != nil {
+				return err
+			}
+			t, err := client.Describe(c.Context, id, ops.Lookups{})
 			if err != nil {
 				return err
 			}
@@ -71,6 +76,9 @@ Examples:
 				s, err := client.Select(c.Context, t.ID)
 				if errors.Is(err, submit.ErrNoTask) {
 					err = fmt.Errorf("%s: %w", t.ID, ops.ErrElementsGone)
+				}
+				if err == nil {
+					s, err = widenRetry(c, client, s, mergesRuns(c))
 				}
 				if err != nil {
 					return err
@@ -98,10 +106,20 @@ func (e elementSelection) files(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	how := ops.FileOptions{PerElement: c.Bool("per-element")}
+	if mergesRuns(c) {
+		o, err := e.client.Outcome(c.Context, e.ID)
+		if err != nil {
+			return err
+		}
+		if how.Retries = len(o.Retries()) > 0; how.Retries && len(o.Elements) > 0 {
+			counts = o.Counts()
+		}
+	}
 	if counts.Left > 0 {
 		console.Notef("%s has not finished; only finished elements have files", e.ID)
 	}
-	return showFiles(c, foreground.ElementFiles(c.Context, e.client, e.Selection, c.Bool("per-element")))
+	return showFiles(c, foreground.ElementFiles(c.Context, e.client, e.Selection, how))
 }
 
 // showFiles downloads the files if -C is given, and otherwise lists them.

@@ -54,6 +54,7 @@ Examples:
 			&cli.BoolFlag{Name: "stderr", Usage: "print stderr instead of stdout"},
 			&cli.BoolFlag{Name: "both", Usage: "print stdout followed by stderr; with --follow, print lines as they arrive"},
 			&cli.BoolFlag{Name: "tag", Usage: "for a job array, prefix each output line with the element's value and a tab"},
+			withRetriesFlag(),
 		}, sel.flags(), cmdline.ServiceFlags()),
 		Action: withHookFallback(func(c *cli.Context) error {
 			number, wanted := c.Int("attempt"), c.IsSet("attempt")
@@ -75,7 +76,7 @@ Examples:
 				show := func(id task.ID) error {
 					return printLogs(c, func(out *logOutput) error {
 						if !wanted {
-							return showLogs(c, client, id, out)
+							return showLogs(c, client, id, mergesRuns(c), out)
 						}
 						return out.copy(c.Context, func(ctx context.Context, stream submit.Stream, w io.Writer) error {
 							return client.AttemptOutput(ctx, id, number, stream, w)
@@ -83,7 +84,11 @@ Examples:
 					})
 				}
 				if !selected.Matched {
-					return show(selected.IDs[0])
+					id, err := chooseRun(c, client, selected.IDs[0])
+					if err != nil {
+						return err
+					}
+					return show(id)
 				}
 				return forEach(c, selected.IDs, func(id task.ID) error {
 					console.Notef("output of %s:", id)
@@ -94,7 +99,7 @@ Examples:
 	}
 }
 
-func showLogs(c *cli.Context, client ops.Queue, id task.ID, out *logOutput) error {
+func showLogs(c *cli.Context, client ops.Queue, id task.ID, merge bool, out *logOutput) error {
 	// A fan-out can become an array at any time, so Select must come after showManagedLogs.
 	if handled, err := showManagedLogs(c, client, id, out); handled || err != nil {
 		return err
@@ -104,7 +109,7 @@ func showLogs(c *cli.Context, client ops.Queue, id task.ID, out *logOutput) erro
 		_, err := elementSelection{s, client}.printer(c, out).Follow(c.Context)
 		return err
 	case err == nil:
-		return elementSelection{s, client}.logs(c, out)
+		return showArrayLogs(c, client, s, merge, out)
 	case !errors.Is(err, submit.ErrNoArray) && !errors.Is(err, submit.ErrNoTask):
 		return err
 	}

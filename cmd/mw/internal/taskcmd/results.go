@@ -46,7 +46,7 @@ would interpret as formulas are prefixed with an apostrophe (').
 With a filter, the results of all matching tasks are printed, oldest first.
 key=K, --with-retries and filters other than --state count retries ("mw retry"):
 an array and its retries form one table. With --with-retries, the ID can also
-name a retry or a resumed step.
+name a retry. ID/STEP includes the elements that a resumed step has reused.
 
 Examples:
    id=$(mw submit --detach 'date > $MW_RESULT'); mw wait $id; mw results $id
@@ -81,17 +81,12 @@ Examples:
 }
 
 func showResults(c *cli.Context, client ops.Queue, id task.ID, format string) error {
-	if c.Bool("with-retries") {
-		o, err := client.Outcome(c.Context, id)
-		if err != nil {
-			return err
-		}
-		if !o.IsArray {
-			id = o.Decider
-		}
+	id, err := chooseRun(c, client, id)
+	if err != nil {
+		return err
 	}
 	if s, err := client.Select(c.Context, id); err == nil {
-		if s, err = widenRetry(c.Context, client, s, c.Bool("with-retries") && !hasFilters(c)); err != nil {
+		if s, err = widenRetry(c, client, s, mergesRuns(c)); err != nil {
 			return err
 		}
 		return elementSelection{s, client}.results(c, format)
@@ -145,7 +140,7 @@ const maxTableRows = 1000
 // results prints one row per selected element.
 func (e elementSelection) results(c *cli.Context, format string) error {
 	r := rowReader{elementSelection: e, read: e.client.ElementResults}
-	if countsRetries(c, 0) {
+	if countsRetries(c, 0) || mergesRuns(c) {
 		r.read = e.client.MergedResults
 	}
 	var err error

@@ -3,6 +3,8 @@ package taskcmd
 import (
 	"cmp"
 	"errors"
+	"slices"
+	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
@@ -10,7 +12,9 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/submitcmd"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/rerun"
 	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
 
@@ -18,49 +22,136 @@ import (
 func ResumeCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "resume",
-		Usage:     "rerun only what did not succeed in a workflow, array or task",
-		UsageText: "mw resume [flags] ID",
-		Description: `Submits again the steps, array elements and dependents that failed, were
-cancelled or were skipped, and prints the new IDs. Successful work does not run
-again, and the new tasks receive its results.
+		Usage:     "repair a workflow, array or task that did not succeed",
+		UsageText: "mw resume [flags] ID…",
+		Description: `Submits again the steps, array elements and tasks that did not succeed, and
+everything that depends on them, and prints the new IDs. All other work is
+reused. Holds and start times stay in effect.
 
 A workflow gets a new run with one new ID. Resuming a step resumes its workflow.
 You can resume the same ID repeatedly; mw continues from the newest run.
 
-New values for resources apply to the tasks that run again, except those that
-were skipped. The exit code is 1 if the task has not finished. If everything has
-succeeded, mw resume prints no ID and exits 0.
+New values for resources apply to the tasks that failed or were cancelled, and
+to the steps that --from or --file selects. The exit code is 1 if the task has
+not finished. If everything has succeeded, mw resume prints no ID and exits 0.
 
 Examples:
-   mw resume 42
+   mw resume --dry-run 42
+   mw resume --file fixed.yaml 42
    mw wait $(mw resume --mem 16G --timeout 2h 42)`,
-		Flags: append(submitcmd.ChangeFlags(), cmdline.ServiceFlags()...),
-		Action: func(c *cli.Context) error {
-			changes, err := submitcmd.ReadChanges(c)
-			if err != nil {
-				return err
-			}
-			ids, client, err := openTasks(c, 1)
-			if err != nil {
-				return err
-			}
-			defer client.Close()
-			reruns, err := client.Resume(c.Context, ids[0], changes)
-			for _, r := range reruns {
-				err = cmp.Or(err, foreground.Detach(c, r.As)) // The ID is printed even after an error.
-			}
-			switch {
-			case errors.Is(err, submit.ErrSucceeded):
-				console.Notef("%s", cmdline.ErrorText(err))
-				return nil
-			case errors.Is(err, submit.ErrNotEnded):
-				return &cmdline.Failure{Err: err, Code: 1}
-			case errors.Is(err, ops.ErrWouldSkip):
-				return cmdline.WithHint(err, "resume the dependency instead")
-			case errors.Is(err, coordinator.ErrUnknownOutcome):
-				return cmdline.WithHint(err, "it is safe to repeat the command")
-			}
+		Flags: slices.Concat([]cli.Flag{
+			&cli.BoolFlag{Name: "dry-run", Usage: "print the plan instead of submitting anything"},
+			&cli.StringSliceFlag{Name: "from", Usage: "also rerun `STEP` and everything that depends on it; repeatable"},
+			&cli.StringFlag{Name: "file", Usage: "use the corrected workflow in `FILE`, and also rerun its changed steps"},
+			&cli.StringSliceFlag{Name: "param", KeepSpace: true, Usage: "with --file, change the workflow parameter `K=V`; repeatable"},
+		}, submitcmd.ChangeFlags(), cmdline.GlobalFlags()),
+		Action: resume,
+	}
+}
+
+func resume(c *cli.Context) (err error) {
+	how := rerun.Request{From: c.StringSlice("from"), DryRun: c.Bool("dry-run")}
+	switch how.Changes, err = submitcmd.ReadChanges(c); {
+	case err != nil:
+		return err
+	case c.IsSet("param") && !c.IsSet("file"):
+		return cmdline.Usagef(c, "--param needs --file")
+	case c.IsSet("file") && c.NArg() > 1:
+		return cmdline.Usagef(c, "--file takes one ID, because each run has its own parameters")
+	}
+	ids, client, err := openTasks(c, 0)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	if c.IsSet("file") {
+		if how.File, err = readCorrection(c, client, ids[0]); err != nil {
 			return err
+		}
+	}
+	var plan []rerun.Decision
+	var failed error
+	err = client.ResumeMany(c.Context, ids, how, func(r ops.Rerun, err error) {
+		if r.As.ID != "" {
+			err = cmp.Or(err, foreground.Detach(c, r.As)) // The ID is printed even after an error.
+			notePlan(r)
+		}
+		switch {
+		case err == nil:
+			plan = append(plan, r.Plan...)
+		case failed != nil || errors.Is(err, submit.ErrSucceeded):
+			console.Notef("%s", cmdline.ErrorText(err))
+		default:
+			failed = err
+		}
+	})
+	if how.DryRun && len(plan) > 0 {
+		err = cmp.Or(err, planListing(plan).Print(c))
+	}
+	switch err = cmp.Or(err, failed); {
+	case errors.Is(err, submit.ErrNotEnded):
+		return &cmdline.Failure{Err: err, Code: 1}
+	case errors.Is(err, ops.ErrWouldSkip):
+		return cmdline.WithHint(err, "resume the dependency instead")
+	case errors.Is(err, coordinator.ErrUnknownOutcome) && len(how.From) == 0:
+		return cmdline.WithHint(err, "it is safe to repeat the command")
+	}
+	return err
+}
+
+// readCorrection reads --file with the parameters of the workflow's newest run.
+func readCorrection(c *cli.Context, client ops.Queue, id task.ID) (*task.Spec, error) {
+	for {
+		t, err := client.Describe(c.Context, id, ops.Lookups{Retry: true})
+		switch next := cmp.Or(t.Spec.StepOf, t.RetriedAs); {
+		case err != nil:
+			return nil, err
+		case t.Spec.Workflow == nil && t.Spec.StepOf == "":
+			return nil, cmdline.Usagef(c, "--file corrects a workflow, but %s is not a workflow", id)
+		case t.Spec.Workflow != nil && t.RetriedAs == "":
+			return submitcmd.ReadCorrection(c, client, t.Spec.Workflow.Params)
+		default:
+			id = next
+		}
+	}
+}
+
+// notePlan reports the parts of a resume that the user may not expect.
+func notePlan(r ops.Rerun) {
+	for _, d := range r.Plan {
+		target := r.As.ID.Short()
+		if d.Task != r.Of {
+			target += "/" + d.Name
+		}
+		if d.Repeats {
+			console.Notef("%s runs again: %s", d.Name, d.Reason)
+		}
+		if d.Action == rerun.Drop {
+			console.Notef("%s is dropped: %s", d.Name, d.Reason)
+		}
+		if d.Held {
+			console.Notef(`%s is held until "mw release %[1]s"`, target)
+		}
+		if !d.At.IsZero() {
+			console.Notef("%s waits until %s", target, d.At.Local().Format(time.DateTime))
+		}
+	}
+}
+
+func planListing(plan []rerun.Decision) cmdline.Listing[rerun.Decision] {
+	return cmdline.Listing[rerun.Decision]{
+		Rows:   plan,
+		Header: []string{"NAME", "ID", "ACTION", "REASON"},
+		Cells: func(d rerun.Decision) []string {
+			if d.Held {
+				d.Reason += "; held"
+			}
+			if !d.At.IsZero() {
+				d.Reason += "; waits until " + d.At.Local().Format(time.DateTime)
+			}
+			return []string{d.Name, cmp.Or(d.Task.Short(), "-"), string(d.Action), d.Reason}
 		},
+		ID:   func(d rerun.Decision) string { return string(d.Task) },
+		JSON: func(d rerun.Decision) any { return d },
 	}
 }

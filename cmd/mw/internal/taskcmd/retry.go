@@ -35,7 +35,7 @@ same name, environment variables, working directory and timeout, but no
 except those in the states "done" and "cancelled".
 
 If a dependency ("mw submit --after") has been retried, the new task depends on
-that retry. "mw retry --name N" therefore reruns the rest of a failed workflow.
+that retry. To repair a failure and its consequences, use "mw resume" instead.
 With a filter, an array is retried with only its unsuccessful elements.
 
 The exit code is 1 if a task has not finished, or if --unique, --overlap or an

@@ -48,11 +48,13 @@ type stepJSON struct {
 	view.TaskJSON
 	Reused bool          `json:"reused,omitempty"`
 	Took   task.Duration `json:"took,omitzero"`
+
+	ReusedElements int `json:"reused_elements,omitempty"`
 }
 
 func newStepsJSON(steps []ops.Step, env bool) (all []stepJSON) {
 	for _, s := range steps {
-		all = append(all, stepJSON{s.Name, view.NewTaskJSON(s.Task, env), s.Reused, s.Took})
+		all = append(all, stepJSON{s.Name, view.NewTaskJSON(s.Task, env), s.Reused, s.Took, s.ReusedElements})
 	}
 	return all
 }
@@ -114,6 +116,9 @@ func stepDetails(s ops.Step) string {
 	if s.Task.Spec.AllowFailure && s.Task.Group == ops.GroupFailed {
 		parts = append(parts, "allowed failure")
 	}
+	if s.ReusedElements > 0 {
+		parts = append(parts, fmt.Sprintf("%d more done in earlier runs", s.ReusedElements))
+	}
 	if s.Reused {
 		parts = append(parts, "reused")
 	}
@@ -163,7 +168,7 @@ func showStepLogs(c *cli.Context, client ops.Queue, steps []ops.Step, out *logOu
 			continue
 		}
 		console.Notef("output of step %s (%s):", s.Name, t.ID.Short())
-		err := showLogs(c, client, t.ID, out)
+		err := showLogs(c, client, t.ID, s.ReusedElements > 0, out)
 		if c.Context.Err() != nil {
 			return err
 		}

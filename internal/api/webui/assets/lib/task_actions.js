@@ -2,8 +2,8 @@
 import {html} from './html.js';
 import {canSubmit, collect, owns} from './api.js';
 import {taskHref} from './components.js';
-import {ask, perform} from './dialogs.js';
-import {count, plural, short} from './format.js';
+import {ask, notify, perform} from './dialogs.js';
+import {count, dateTime, excerpt, plural, short, words} from './format.js';
 import {href, navigate} from './router.js';
 
 const actions = {
@@ -11,7 +11,7 @@ const actions = {
   hold: {verb: 'Hold', past: 'Held', effect: 'A held task does not start until it is released.'},
   release: {verb: 'Release', past: 'Released', effect: 'A released task can start.'},
   remove: {verb: 'Delete', past: 'Deleted', danger: true, effect: 'The record and the output are deleted. This cannot be undone.'},
-  retry: {verb: 'Retry', past: 'Retried', effect: 'A copy is submitted, and runs from the start.'},
+  retry: {verb: 'Retry', past: 'Retried', effect: 'A copy is submitted, and runs from the start. Successful steps and elements run again too; Resume reuses them.'},
 };
 
 // apply performs an action on tasks. It throws an error unless every task reports success.
@@ -37,19 +37,47 @@ export function confirmAction(action, ids, what, after) {
   }});
 }
 
-export function confirmResume(id, kind) {
-  const effect = {
-    array: 'Only the elements that did not succeed run again.',
-    workflow: 'Only the steps that did not succeed run again. The other steps keep their results.',
-    task: 'The task runs again, together with the tasks that were skipped because of it.',
-  }[kind];
-  ask({title: `Resume ${kind} ${short(id)}?`, body: effect, verb: 'Resume', run: async () => {
-    const [first] = await collect('POST', `tasks/${id}/resume`, {body: {}});
-    if (!first) throw new Error('Nothing was submitted, because a retry is already running or has succeeded.');
-    navigate(taskHref(first.as.id));
-    return `Resumed ${kind} ${short(id)} as ${short(first.as.id)}.`;
+const maxPlanRows = 200;
+const planWords = {run: 'runs', complete: 'runs in part', reuse: 'is reused', drop: 'is dropped'};
+const detailOf = report => excerpt(report.error.detail.replace(/^submit: /, ''));
+
+// ResumePlan lists what a resume would run and reuse, and what it would refuse.
+function ResumePlan({reports}) {
+  const accepted = reports.filter(report => !report.error), refused = reports.filter(report => report.error);
+  const rows = accepted.flatMap(({of, plan}) => (plan ?? []).map(row => ({...row, name: accepted.length > 1 && row.task !== of ? `${short(of)}/${row.name}` : row.name})));
+  const running = rows.filter(row => row.action !== 'reuse'), reused = rows.filter(row => row.action === 'reuse');
+  const notes = row => [words(row.reason), row.repeats && 'repeats successful work', row.held && 'held until released', row.at && `waits until ${dateTime(row.at)}`];
+  return html`<>
+    <p>${plural(running.length, 'task')} to run, ${count(reused.length)} reused.${rows.length > maxPlanRows && ` The first ${maxPlanRows} are listed.`}</p>
+    <ul class="resume-plan" tabindex="0" aria-label="Plan">${[...running, ...reused].slice(0, maxPlanRows).map(row => html`<li>
+      <strong>${row.name}</strong>${` ${planWords[row.action]} `}<span class="muted">(${notes(row).filter(Boolean).join('; ')})</span>
+    </li>`)}</ul>
+    ${refused.length > 0 && html`<p class="muted">${count(refused.length)} left out. First reason: ${detailOf(refused[0])}</p>`}
+  <//>`;
+}
+
+// confirmResumeAll shows the plan for resuming tasks, and asks. It passes the reports to the function "after".
+export async function confirmResumeAll(ids, what, after) {
+  let plan;
+  try {
+    plan = await collect('POST', 'tasks/resume', {body: {ids, dry_run: true}});
+    if (plan.every(report => report.error)) throw new Error(detailOf(plan[0]));
+  } catch (error) {
+    notify(error.message, 'failed');
+    return;
+  }
+  const leftOut = new Set(plan.filter(report => report.error).map(report => report.of));
+  ask({title: `Resume ${what}?`, body: html`<${ResumePlan} reports=${plan} />`, verb: 'Resume', run: async () => {
+    const reports = await collect('POST', 'tasks/resume', {body: {ids}});
+    const created = reports.filter(report => !report.error), failed = reports.find(report => report.error && !leftOut.has(report.of));
+    if (failed) throw new Error(`Submitted ${plural(created.length, 'new run')}. First error: ${detailOf(failed)}`);
+    if (created.length === 0) throw new Error('Nothing was submitted, because a retry is already running or has succeeded.');
+    after(created);
+    return ids.length === 1 ? `Resumed ${what} as ${short(created[0].as.id)}.` : `Submitted ${plural(created.length, 'new run')}.`;
   }});
 }
+
+export const confirmResume = (id, kind) => confirmResumeAll([id], `${kind} ${short(id)}`, ([first]) => navigate(taskHref(first.as.id)));
 
 /** @param {wire.OpsTask} task */
 export const kindOf = task => task.spec.workflow ? 'workflow' : task.spec.array || task.elements ? 'array' : 'task';

@@ -16,6 +16,7 @@ export function TaskHeader({task}) {
     <${Header} title=${spec.name || `${capitalize(kind)} ${id}`} parents=${parents} badge=${html`<${State} state=${task.phase} />`} about=${capitalize(about.join(' · ').replace(' · by', ' by'))}>
       <${TaskActions} task=${task} />
     <//>
+    ${task.spec.array?.chosen && task.spec.retry_of && html`<${Notice} tone="retried">This run lists only the elements that ran again. Any others are in <a href=${taskHref(task.spec.retry_of)}>array ${short(task.spec.retry_of)}</a>.<//>`}
     ${task.retried_as && html`<${Notice} tone="retried">This ${kind} was submitted again as <a href=${taskHref(task.retried_as)}>${kind} ${short(task.retried_as)}</a>.<//>`}
     ${(task.reasons?.length > 0 || task.before > 0) && html`<${Notice} tone="waiting" title=${`Why this ${kind} is waiting`}><ul>
       ${task.reasons?.map(reason => html`<li>${capitalize(reason.text)}.${' '}

@@ -6,7 +6,7 @@ import {notify} from '../lib/dialogs.js';
 import {capitalize, count, plural, sum, words} from '../lib/format.js';
 import {useGet} from '../lib/poll.js';
 import {withParams} from '../lib/router.js';
-import {confirmAction} from '../lib/task_actions.js';
+import {confirmAction, confirmResumeAll} from '../lib/task_actions.js';
 import {TaskTable} from '../lib/task_table.js';
 
 const filterNames = ['q', 'state', 'owner', 'queue', 'worker', 'label', 'from', 'to', 'schedule', 'failed_on', 'dependents_of', 'dependencies_of', 'retry_root'];
@@ -16,13 +16,14 @@ const maxSelection = 10000;
 
 function BulkActions({selection, onSelect, filter, total}) {
   const button = (action, text, key) => html`<button data-key=${key} onClick=${() => confirmAction(action, [...selection], plural(selection.size, 'task'), () => onSelect(new Set()))}>${text}</button>`;
+  const resume = () => confirmResumeAll([...selection], plural(selection.size, 'task'), () => onSelect(new Set()));
   const selectAll = () => get('tasks/search', {...filter, ids: true, limit: maxSelection}).then(result => onSelect(new Set(result.ids)), error => notify(error.message, 'failed'));
   return html`<div class="bulk">
     <span><strong>${count(selection.size)} selected</strong>
       ${selection.size < Math.min(total, maxSelection) && html`<button class="plain" onClick=${selectAll}>${total > maxSelection ? `Select the newest ${count(maxSelection)}` : `Select all ${count(total)}`}</button>`}
       <button class="plain" onClick=${() => onSelect(new Set())}>Clear</button>
     </span>
-    <span class="actions">${button('retry', 'Retry', 'r')}${button('hold', 'Hold')}${button('release', 'Release')}${button('cancel', 'Cancel', 'c')}${button('remove', 'Delete')}</span>
+    <span class="actions"><button onClick=${resume}>Resume</button>${button('retry', 'Retry', 'r')}${button('hold', 'Hold')}${button('release', 'Release')}${button('cancel', 'Cancel', 'c')}${button('remove', 'Delete')}</span>
   </div>`;
 }
 

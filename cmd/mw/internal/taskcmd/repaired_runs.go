@@ -1,0 +1,104 @@
+package taskcmd
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/urfave/cli/v2"
+)
+
+// mergesRuns reports whether the arguments of a command that reads an array stand for all of the array's runs.
+func mergesRuns(c *cli.Context) bool {
+	return !hasFilters(c) && (countsRetries(c, 0) || namesStep(c.Args().First()))
+}
+
+// widenRetry handles an array that may retry only some elements of an earlier array. If merge is true,
+// it returns the earlier array, whose merged results include the retry. Otherwise, or if the runs
+// cannot be merged, it prints a notice and returns s.
+func widenRetry(c *cli.Context, client ops.Queue, s ops.Selection, merge bool) (ops.Selection, error) {
+	whole, gone, err := ops.WholeArray(c.Context, client, s)
+	if err != nil {
+		return s, err
+	}
+	if gone != "" {
+		console.Notef("%s may hold only some elements: it retries %s, whose elements are no longer stored", whole.ID, gone)
+	}
+	if whole.ID == s.ID {
+		return s, nil
+	}
+	o, err := client.Outcome(c.Context, whole.ID)
+	if err != nil {
+		return s, err
+	}
+	name := c.Command.Name
+	hint := `; "mw ` + name + ` --with-retries ` + s.ID.Short() + `" prints all elements`
+	if o.Succeeded() && o.Decider == whole.ID { // The merged results of a successful array omit its retries.
+		hint = `; "mw ` + name + ` ` + whole.ID.Short() + `" prints the earlier ` + name
+	} else if merge {
+		return whole, nil
+	}
+	console.Notef("%s is a retry that holds only %d of %d elements%s", s.ID, ops.Count(s.Ranges), ops.Count(whole.Ranges), hint)
+	return s, nil
+}
+
+// chooseRun returns the run that a command reads for the task that its argument names. With --with-retries, that
+// is the repaired run. Otherwise it is the task itself, and a notice names any repair.
+func chooseRun(c *cli.Context, client ops.Queue, id task.ID) (task.ID, error) {
+	if !c.Bool("with-retries") && (hasFilters(c) || countsRetries(c, 0)) {
+		return id, nil
+	}
+	repaired, err := repairedStep(c, client, id)
+	if err != nil {
+		return id, err
+	}
+	o, err := client.Outcome(c.Context, repaired)
+	if err == nil && (!o.IsArray || o.Superseded && o.Elements == nil) {
+		repaired = o.Decider
+	}
+	if c.Bool("with-retries") {
+		return repaired, err
+	}
+	if repaired != id || err == nil && len(o.Retries()) > 0 && !mergesRuns(c) {
+		console.Notef("%s was resumed or retried; --with-retries selects the repaired run", id)
+	}
+	return id, nil
+}
+
+// repairedStep returns the counterpart of ID/STEP in the workflow's newest run. For any other argument, it returns id.
+func repairedStep(c *cli.Context, client ops.Queue, id task.ID) (task.ID, error) {
+	run, step, ok := cutStep(c.Args().First())
+	for ok {
+		t, err := client.Describe(c.Context, run, ops.Lookups{Retry: true})
+		if run = t.RetriedAs; err != nil || run == "" {
+			return id, err
+		}
+		switch newer, err := ops.FindStep(c.Context, client, run, step); {
+		case err == nil:
+			id = newer
+		case !errors.Is(err, submit.ErrNoTask):
+			return id, err
+		}
+	}
+	return id, nil
+}
+
+// showArrayLogs prints the output of a whole array. If merge is true, it includes the array's other runs.
+func showArrayLogs(c *cli.Context, client ops.Queue, s ops.Selection, merge bool, out *logOutput) error {
+	if !merge {
+		return elementSelection{s, client}.logs(c, out)
+	}
+	s, err := widenRetry(c, client, s, true)
+	if err != nil {
+		return err
+	}
+	parts, err := ops.SplitByRun(c.Context, client, s)
+	for i := 0; i < len(parts) && (err == nil || errors.Is(err, foreground.ErrIncomplete)); i++ {
+		err = cmp.Or(elementSelection{parts[i], client}.logs(c, out), err)
+	}
+	return err
+}

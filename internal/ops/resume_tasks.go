@@ -1,0 +1,226 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// A lineage is a task outside any workflow, with its retries. It is selected, or downstream of a selected task.
+type lineage struct {
+	member     retries.Link
+	owner      string
+	selected   bool
+	wasSkipped bool
+	after      map[task.ID][]task.After // the dependencies of each run
+	origin     *lineage                 // a selected lineage upstream of this lineage, or the lineage itself
+	answered   bool                     // the caller gets a report about this lineage or its dependents
+
+	runs     lookup.Family
+	node     int // the position in the plan, plus 1; 0 if the lineage has an unfinished run
+	decision rerun.Decision
+}
+
+// resumeTasks resumes tasks that are not steps. It returns the first runs of the families that run again.
+func (d Direct) resumeTasks(ctx context.Context, selected []work, how rerun.Request, report func(Rerun, error)) (map[task.ID]bool, error) {
+	covered := make(map[task.ID]bool)
+	if len(selected) == 0 {
+		return covered, nil
+	}
+	byRun, err := d.findDependents(ctx, selected)
+	if err != nil {
+		return nil, err
+	}
+	all := slices.Compact(slices.SortedFunc(maps.Values(byRun), func(a, b *lineage) int {
+		return task.CompareIDs(a.member.FamilyRoot(), b.member.FamilyRoot())
+	}))
+	var nodes []rerun.Node
+	for _, l := range all {
+		switch n, err := d.readNode(ctx, l, byRun); {
+		case err == nil:
+			nodes = append(nodes, n)
+			l.node = len(nodes)
+		case !isRefusal(err) && !errors.Is(err, submit.ErrNoTask):
+			return nil, err
+		case l.selected || !isRefusal(err):
+			l.origin.answered = true
+			report(Rerun{Of: l.member.ID}, err)
+		}
+	}
+	var ids []task.ID
+	plan, planned := rerun.Plan(nodes), make(map[task.ID]*lineage)
+	for _, l := range all {
+		if l.node > 0 && plan[l.node-1].Runs() && (l.origin.node > 0 || l.selected) {
+			l.decision, l.origin.answered, covered[l.member.FamilyRoot()] = plan[l.node-1], true, true
+			ids, planned[l.decision.Task] = append(ids, l.decision.Task), l
+		}
+	}
+	for _, l := range all {
+		if l.selected && !l.answered {
+			report(Rerun{Of: l.member.ID}, fmt.Errorf("%s %w", l.member.ID, submit.ErrSucceeded))
+		}
+	}
+	return covered, d.submitPlanned(ctx, ids, planned, how, report)
+}
+
+// findDependents returns the lineages of the selected tasks and of everything downstream, by the ID of each run.
+func (d Direct) findDependents(ctx context.Context, selected []work) (map[task.ID]*lineage, error) {
+	byRun, first := make(map[task.ID]*lineage), selected[0].FamilyRoot()
+	for _, w := range selected {
+		root := w.FamilyRoot()
+		l := cmp.Or(byRun[root], &lineage{member: w.Link, owner: w.owner, selected: true, after: make(map[task.ID][]task.After)})
+		if l.origin, byRun[root], byRun[w.ID] = l, l, l; task.CompareIDs(root, first) < 0 {
+			first = root
+		}
+	}
+	type candidate struct {
+		retries.Link
+		owner   string
+		after   []task.After
+		skipped bool
+	}
+	var later []candidate
+	for t, err := range d.Client.All(ctx, submit.Query{NoControl: true, Brief: true}) {
+		if err != nil {
+			return nil, err
+		}
+		if task.CompareIDs(t.ID, first) < 0 {
+			break
+		}
+		if link := retries.LinkOf(t.ID, t.Spec); t.Spec.StepOf == "" && (link.IsRetry() || len(t.Spec.After) > 0) {
+			later = append(later, candidate{link, t.Spec.Owner, inputsOf(t.Spec), wasSkipped(t)})
+		}
+	}
+	for _, c := range slices.Backward(later) {
+		l := byRun[c.FamilyRoot()]
+		for _, a := range c.after {
+			// Another user's finished work never runs again.
+			if input := byRun[a.Task]; l == nil && input != nil && (input.owner == c.owner || c.skipped && !caller.From(ctx).Verified) {
+				l = &lineage{member: c.Link, owner: c.owner, origin: input.origin, after: make(map[task.ID][]task.After)}
+			}
+		}
+		if l != nil {
+			byRun[c.ID], byRun[c.FamilyRoot()], l.after[c.ID] = l, l, c.after
+			l.wasSkipped = l.wasSkipped || c.skipped && slices.ContainsFunc(c.after, needsSuccess)
+		}
+	}
+	return byRun, nil
+}
+
+func needsSuccess(a task.After) bool { return cmp.Or(a.If, task.IfDone) == task.IfDone }
+
+// inputsOf returns a task's dependencies, except those that only prevent concurrent runs.
+func inputsOf(spec task.Spec) []task.After {
+	if !spec.Singleton && spec.Schedule == "" && spec.Debounce == nil {
+		return spec.After
+	}
+	return slices.DeleteFunc(slices.Clone(spec.After), func(a task.After) bool { return a.If == task.IfAny })
+}
+
+// wasSkipped reports whether a task or some of its elements may have been skipped.
+func wasSkipped(t submit.Task) bool {
+	return t.State == string(task.StatusSkipped) || t.State == string(task.StatusFailed) && t.Spec.Source(task.EachElement) != ""
+}
+
+// readNode returns the planner's input for a lineage. The lineages upstream of it must have been read.
+func (d Direct) readNode(ctx context.Context, l *lineage, byRun map[task.ID]*lineage) (n rerun.Node, err error) {
+	if l.runs, err = d.Retries().Whole(ctx, l.member); err != nil {
+		return n, fmt.Errorf("submit: %s: %w", l.member.ID, err)
+	}
+	current := currentRuns(l.runs, l.after)
+	o := current.Outcome()
+	if o.Status == "" {
+		return n, NotEndedError(o.Decider)
+	}
+	if n.Task = o.Decider; o.IsArray && o.Elements != nil {
+		n.Task = o.Task // Only the first run has the values of all elements.
+	}
+	isUnneeded := o.Status == task.StatusSkipped && !l.wasSkipped
+	if !l.selected && (isUnneeded || !l.wasSkipped && len(current) == len(l.runs)) {
+		n.State = rerun.Accepted // No selected task has caused its state.
+	}
+	n.Name = n.Task.Short()
+	n.SetOutcome(o)
+	if n.State == rerun.Accepted && o.Status == task.StatusCancelled {
+		return n, nil
+	}
+	for _, a := range l.after[n.Task] {
+		if input := byRun[a.Task]; input != nil && input.node > 0 {
+			n.After = append(n.After, rerun.Edge{Node: input.node - 1, ElementWise: a.Each == task.EachElement})
+		}
+	}
+	return n, nil
+}
+
+// submitPlanned retries the given runs in order.
+func (d Direct) submitPlanned(ctx context.Context, ids []task.ID, planned map[task.ID]*lineage, how rerun.Request, report func(Rerun, error)) error {
+	r := retrier{Direct: d, matched: true, changes: how.Changes, planned: planned, retries: make(map[task.ID]task.ID), partial: make(map[task.ID]task.ID)}
+	submitted := false
+	r.report = func(of task.ID, as Ref, err error) error {
+		l := planned[of]
+		if submitted && !l.selected && errors.Is(err, ErrWouldSkip) { // A dependent may also need another task that has failed.
+			return nil
+		}
+		if as.ID != "" {
+			submitted = true
+			for _, run := range l.runs {
+				if r.partial[run.ID] = as.ID; r.retries[of] == as.ID {
+					r.retries[run.ID] = as.ID
+				}
+			}
+		}
+		report(Rerun{of, as, []rerun.Decision{l.decision}}, err)
+		return nil
+	}
+	apply := r.retryMany
+	if how.DryRun {
+		apply = r.previewMany
+	}
+	for batch := range slices.Chunk(ids, retryBatch) {
+		if err := apply(ctx, batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// previewMany is the dry run of [retrier.retryMany].
+func (r *retrier) previewMany(ctx context.Context, ids []task.ID) error {
+	tasks, err := r.Specs(ctx, ids)
+	for i := 0; i < len(tasks) && err == nil; i++ {
+		spec, refusal := retrySpec(tasks[i])
+		r.change(tasks[i], spec)
+		err = r.report(tasks[i].ID, Ref{}, refusal)
+	}
+	return err
+}
+
+// change applies the gates of t and the retrier's changes to the retry of t, and records the gates in the plan.
+func (r *retrier) change(t submit.Task, spec task.Spec) task.Spec {
+	l, skipped := r.planned[t.ID], t.State == string(task.StatusSkipped)
+	if skipped || l != nil && (!l.selected || t.State == string(task.StatusCancelled)) {
+		spec = rerun.KeepGates(spec, t.Spec, t.Submitted, time.Now())
+	}
+	if l != nil {
+		if l.decision.Held, l.decision.At = spec.Held, spec.At; skipped || l.decision.Repeats {
+			return spec
+		}
+	}
+	return r.changes.Apply(spec)
+}
+
+// repeats reports whether the plan runs a task again although all or part of it has succeeded.
+func (r *retrier) repeats(id task.ID) bool {
+	return r.planned[id] != nil && r.planned[id].decision.Repeats
+}

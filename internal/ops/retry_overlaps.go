@@ -1,0 +1,86 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// mergeOverlaps returns the targets of a retry such that each piece of work runs once. It also returns the
+// selected tasks that each target stands for.
+func (r *retrier) mergeOverlaps(ctx context.Context, ids []task.ID) (merged []task.ID, covers map[task.ID][]task.ID, err error) {
+	selected, err := r.readWork(ctx, ids)
+	if err != nil {
+		return nil, nil, err
+	}
+	newest := make(map[task.ID]task.ID) // by family root; the runs of an array can have different elements
+	for _, id := range slices.SortedFunc(maps.Keys(selected), task.CompareIDs) {
+		if w := selected[id]; !w.isArray {
+			newest[w.FamilyRoot()] = id
+		}
+	}
+	if err := r.addStaleWorkflows(ctx, selected, newest); err != nil {
+		return nil, nil, err
+	}
+	covers = make(map[task.ID][]task.ID)
+	for _, id := range ids {
+		target, w := id, selected[id]
+		if w.workflow.ID == "" && !r.matched { // Each mention of a single task asks for a copy.
+			merged, covers[id] = append(merged, id), []task.ID{id}
+			continue
+		}
+		if run := newest[w.workflow.FamilyRoot()]; run != "" {
+			target = run
+		} else if run := newest[w.FamilyRoot()]; run != "" && !w.isArray {
+			target = run
+		}
+		if covers[target] == nil {
+			merged = append(merged, target)
+		}
+		covers[target] = append(covers[target], id)
+	}
+	return merged, covers, nil
+}
+
+// addStaleWorkflows adds the workflows in which a selected step would receive an outdated result if it were
+// retried alone. Those workflows are resumed instead.
+func (r *retrier) addStaleWorkflows(ctx context.Context, selected map[task.ID]work, targets map[task.ID]task.ID) error {
+	r.resumes = make(map[task.ID]bool)
+	for _, w := range selected {
+		id, root := w.workflow.ID, w.workflow.FamilyRoot()
+		if _, checked := r.resumes[id]; checked || id == "" || w.state != task.StatusSkipped || targets[root] != "" {
+			continue
+		}
+		_, plan, err := r.RepairWorkflow(ctx, id, rerun.Request{DryRun: true})
+		if err != nil && !isRefusal(err) && !errors.Is(err, submit.ErrSucceeded) && !errors.Is(err, submit.ErrNoTask) {
+			return err
+		}
+		r.resumes[id] = slices.ContainsFunc(plan, func(d rerun.Decision) bool { return d.StaleInput && selected[d.Task].ID != "" })
+		if r.resumes[id] {
+			targets[root] = id
+		}
+	}
+	return nil
+}
+
+// repeatWorkflow retries a workflow with all of its steps. If a filter matched the workflow, it is resumed.
+func (r *retrier) repeatWorkflow(ctx context.Context, t submit.Task) (Ref, error) {
+	resumes := r.resumes[t.ID] || r.matched && t.State != string(task.StatusDone)
+	how := rerun.Request{Changes: r.changes, All: !resumes}
+	if r.planned != nil {
+		how.Renewed = maps.Clone(r.retries)
+	}
+	h, _, err := r.RepairWorkflow(ctx, t.ID, how)
+	if err == nil {
+		r.retries[t.ID] = h.ID()
+	}
+	if r.matched && errors.Is(err, submit.ErrSucceeded) {
+		err = nil
+	}
+	return newRef(h), err
+}

@@ -1,0 +1,151 @@
+// Package rerun decides which work a repair runs again. It is pure.
+//
+// The rule is that the outcome after a repair equals the outcome of a fresh run in which the failure did
+// not happen. Unsuccessful work therefore runs again, and so does everything downstream of it. All other
+// work is reused.
+package rerun
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/task"
+)
+
+// A Request holds the options of a repair. The zero value resumes the work unchanged.
+type Request struct {
+	Changes retries.Changes
+	From    []string   // steps that run again even if they have succeeded
+	All     bool       // every step runs again
+	File    *task.Spec // a corrected workflow, with a plan
+	DryRun  bool       // nothing is submitted
+
+	// Renewed maps tasks outside the workflow to the retries that the same repair has submitted.
+	Renewed map[task.ID]task.ID
+}
+
+// A State classifies finished work.
+type State int
+
+const (
+	Unsuccessful State = iota
+	Succeeded
+	Accepted // the work was not needed, or was allowed to fail
+)
+
+// A Node is a step or a task, together with its retries.
+type Node struct {
+	Name  string
+	Task  task.ID
+	State State
+	After []Edge
+
+	Status           task.Status
+	Elements, Undone int    // the number of an array's elements, and how many of them have not succeeded
+	Forced           string // the reason why the node must run whatever its state, if any
+}
+
+// An Edge is a dependency on an earlier node.
+type Edge struct {
+	Node        int
+	ElementWise bool // see [task.EachElement]
+	Outdated    bool // the dependent has seen a failure that a retry has repaired since
+}
+
+// An Action is what a repair does with a node.
+type Action string
+
+const (
+	Reuse    Action = "reuse"
+	Complete Action = "complete" // only the unsuccessful elements run
+	Run      Action = "run"
+	Drop     Action = "drop" // the corrected workflow lacks the step
+)
+
+// A Decision is one line of a repair's plan.
+type Decision struct {
+	Name   string  `json:"name"`           // The name of the step or task.
+	Task   task.ID `json:"task,omitempty"` // The existing task. It is empty for a new step.
+	Action Action  `json:"action"`         // One of "reuse", "run", "complete" (only the unsuccessful elements run) and "drop".
+	Reason string  `json:"reason"`         // Why the action was chosen, for display.
+
+	Repeats bool      `json:"repeats,omitempty"` // Work that has succeeded runs again.
+	Held    bool      `json:"held,omitempty"`    // The new task waits until it is released.
+	At      time.Time `json:"at,omitzero"`       // The earliest start time of the new task.
+
+	// StaleInput is true if the node is downstream of successful work that runs again.
+	StaleInput bool `json:"-"`
+}
+
+// Runs reports whether the decision creates a task.
+func (d Decision) Runs() bool { return d.Action == Run || d.Action == Complete }
+
+// Plan returns one decision per node. Every node must come after its dependencies.
+func Plan(nodes []Node) []Decision {
+	plan := make([]Decision, len(nodes))
+	for i, n := range nodes {
+		plan[i] = decide(n, plan)
+	}
+	return plan
+}
+
+func decide(n Node, earlier []Decision) Decision {
+	d := Decision{Name: n.Name, Task: n.Task, Action: Run, Reason: string(n.Status)}
+	incomplete, invalid := n.State == Unsuccessful, ""
+	for _, e := range n.After {
+		input := earlier[e.Node]
+		d.StaleInput = d.StaleInput || input.Repeats || input.StaleInput
+		switch {
+		case input.Action == Complete && e.ElementWise: // the inputs of successful elements stay the same
+			incomplete = n.State != Succeeded
+		case input.Runs():
+			invalid = cmp.Or(invalid, "depends on "+input.Name)
+		case e.Outdated:
+			invalid = cmp.Or(invalid, input.Name+" was retried")
+		}
+	}
+	hasSuccess := n.State == Succeeded || n.Undone < n.Elements
+	switch {
+	case n.Forced != "" || invalid != "":
+		d.Reason, d.Repeats = cmp.Or(n.Forced, invalid), hasSuccess
+	case !incomplete:
+		d.Action = Reuse
+	case hasSuccess && n.Undone > 0:
+		d.Action, d.Reason = Complete, fmt.Sprintf("%d of %d elements did not succeed", n.Undone, n.Elements)
+	}
+	return d
+}
+
+// SetOutcome fills in the node's state.
+func (n *Node) SetOutcome(o retries.Outcome) {
+	if n.Status = o.Status; o.Succeeded() {
+		n.State = Succeeded
+	}
+	for _, s := range o.Elements {
+		if n.Elements += s.Len(); s.Status != task.StatusDone {
+			n.Undone += s.Len()
+		}
+	}
+}
+
+// KeepGates gives a retry the hold of its original, and the original's start time if that has not come.
+func KeepGates(retry, original task.Spec, submitted, now time.Time) task.Spec {
+	retry.Held = retry.Held || original.Held
+	isTimed := original.Debounce == nil && (original.Delay > 0 || !original.At.IsZero())
+	if at := original.Starts(submitted); isTimed && at.After(now) {
+		retry.At, retry.Delay = at.UTC(), 0
+	}
+	return retry
+}
+
+// Earlier returns the run that may hold the elements that an array lacks, or "" if there is none.
+func Earlier(id task.ID, spec task.Spec) task.ID {
+	earlier := cmp.Or(spec.RetryOf, spec.RetryRoot)
+	isRedefined := spec.StepOf != "" && spec.RetryOf == "" && !spec.RetryPartial && !spec.RetryRemaining
+	if spec.Array == nil || !spec.Array.Chosen || earlier == "" || isRedefined || task.CompareIDs(earlier, id) >= 0 {
+		return ""
+	}
+	return earlier
+}

@@ -1,0 +1,307 @@
+package submit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/store/taskstore"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// A repairStep is a step of the workflow that is being repaired.
+type repairStep struct {
+	node     rerun.Node
+	old      Task            // zero for a new step
+	outcome  retries.Outcome // counts manual retries
+	wasHeld  bool            // "mw hold" was in effect when the step ended
+	file     *task.Step      // the corrected definition, if any
+	after    []repairEdge
+	external []task.After
+
+	action rerun.Action
+	index  int // the position in the new run's plan, if the step runs
+}
+
+// A repairEdge is a dependency on another step.
+type repairEdge struct {
+	task.After
+	step *repairStep
+}
+
+func needsSuccess(a task.After) bool { return cmp.Or(a.If, task.IfDone) == task.IfDone }
+
+// readSteps fills in r.steps.
+func (r *repair) readSteps(ctx context.Context, tasks []Task) error {
+	finished, done := make([]workflow.FinishedStep, len(tasks)), make(map[task.ID]bool)
+	for i, t := range tasks {
+		if t.State == "" {
+			return fmt.Errorf("%s %w: its step %s has been deleted", r.old.ID, ErrNotAgain, t.ID)
+		}
+		finished[i] = workflow.FinishedStep{ID: t.ID, Status: task.Status(t.State), Last: t.Last}
+		done[t.ID] = t.State == string(task.StatusDone) || t.Spec.Tolerates(task.Status(t.State))
+		r.steps = append(r.steps, &repairStep{old: t, node: rerun.Node{Name: cmp.Or(t.Spec.Step, t.Spec.Name, t.ID.Short()), Task: t.ID}})
+	}
+	if err := cmp.Or(r.readEdges(ctx), r.readHolds(ctx)); err != nil {
+		return err
+	}
+	unneeded := workflow.Unneeded(finished, func(id task.ID) bool { return done[id] })
+	for _, s := range r.steps {
+		if done[s.old.ID] || unneeded[s.old.ID] {
+			s.node.State = rerun.Accepted
+		}
+		if err := r.readOutcome(ctx, s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readEdges links the steps. A dependency on any run of a step counts as a dependency on that step.
+func (r *repair) readEdges(ctx context.Context) error {
+	byID := make(map[task.ID]*repairStep)
+	for _, s := range r.steps {
+		byID[s.old.ID], byID[retries.LinkOf(s.old.ID, s.old.Spec).FamilyRoot()] = s, s
+	}
+	var others []task.ID
+	for _, s := range r.steps {
+		for _, a := range s.old.Spec.After {
+			if _, known := byID[a.Task]; !known {
+				byID[a.Task], others = nil, append(others, a.Task)
+			}
+		}
+	}
+	found, err := r.c.Specs(ctx, others)
+	for _, t := range found {
+		byID[t.ID] = byID[retries.LinkOf(t.ID, t.Spec).FamilyRoot()]
+	}
+	for _, s := range r.steps {
+		for _, a := range s.old.Spec.After {
+			if input := byID[a.Task]; input != nil && input != s {
+				s.after = append(s.after, repairEdge{a, input})
+			} else {
+				s.external = append(s.external, a)
+			}
+		}
+	}
+	return err
+}
+
+func (r *repair) readHolds(ctx context.Context) error {
+	steps := slices.DeleteFunc(slices.Clone(r.steps), func(s *repairStep) bool { return !s.old.isUnsuccessful() })
+	ids := make([]task.ID, len(steps))
+	for i, s := range steps {
+		ids[i] = s.old.ID
+	}
+	return r.c.withSession(ctx, func(s *coordinator.Session) error {
+		found, err := taskstore.LoadEach(ctx, s, ids, taskstore.Parts{Children: func(name string) bool { return name == task.HeldName }})
+		for i, t := range found {
+			data, exists := t.Children[task.HeldName]
+			steps[i].wasHeld = exists && task.ParseHeld(data)
+		}
+		return err
+	})
+}
+
+func (r *repair) readOutcome(ctx context.Context, s *repairStep) error {
+	id := s.old.ID
+	if s.old.State == string(task.StatusDone) {
+		s.outcome = retries.Outcome{Status: task.StatusDone, Decider: id}
+		s.node.SetOutcome(s.outcome)
+		return nil
+	}
+	family, err := r.c.Retries().Family(ctx, id, lookup.Everything)
+	if err != nil {
+		return fmt.Errorf("submit: %s: %w", id, err)
+	}
+	if s.outcome = family.Outcome(); s.outcome.Status == "" {
+		return conflictError(fmt.Sprintf("%s has not ended", s.outcome.Decider))
+	}
+	s.node.SetOutcome(s.outcome)
+	if rerun.Earlier(id, s.old.Spec) != "" {
+		_, ranges, err := r.fullRun(ctx, id)
+		s.node.Elements = countOf(ranges)
+		return err
+	}
+	return nil
+}
+
+// reusedAs returns the task that stands for the step if the step does not run again.
+func (s *repairStep) reusedAs() task.ID {
+	if s.outcome.Succeeded() {
+		return s.outcome.Decider
+	}
+	return s.old.ID
+}
+
+// nodes sorts r.steps topologically, and returns the input of the planner.
+func (r *repair) nodes() (nodes []rerun.Node) {
+	var sorted []*repairStep
+	position := make(map[*repairStep]int)
+	var visit func(*repairStep)
+	visit = func(s *repairStep) {
+		if _, seen := position[s]; seen {
+			return
+		}
+		position[s] = 0
+		n := s.node
+		for _, e := range s.after {
+			visit(e.step)
+			sawFailure := !needsSuccess(e.After) || e.step.old.Spec.AllowFailure
+			outdated := sawFailure && e.Task != "" && task.CompareIDs(e.Task, e.step.reusedAs()) < 0
+			n.After = append(n.After, rerun.Edge{Node: position[e.step], ElementWise: e.Each == task.EachElement, Outdated: outdated})
+		}
+		position[s], sorted, nodes = len(sorted), append(sorted, s), append(nodes, n)
+	}
+	for _, s := range r.steps {
+		visit(s)
+	}
+	r.steps = sorted
+	return nodes
+}
+
+// newStep returns the step of the new run that replaces s.
+func (r *repair) newStep(ctx context.Context, s *repairStep) (step task.Step, err error) {
+	if s.file != nil {
+		step = s.corrected()
+	} else {
+		if step.Spec, err = s.old.Repeat(); err != nil {
+			return step, err
+		}
+		step.Spec = rerun.KeepGates(step.Spec, s.old.Spec, s.old.Submitted, time.Now())
+		if s.old.Spec.Unique && s.old.Spec.KeyFor == 0 {
+			step.Spec.Key, step.Spec.Unique = s.old.Spec.Key, true
+		}
+	}
+	step.Name, step.Spec.RetryPartial, step.Spec.Held = s.node.Name, false, step.Spec.Held || s.wasHeld
+	if s.node.Forced != "" || s.node.State == rerun.Unsuccessful && s.node.Status != task.StatusSkipped {
+		step.Spec = r.Changes.Apply(step.Spec)
+	}
+	if err := r.linkDependencies(ctx, s, &step); err != nil {
+		return step, err
+	}
+	switch hasArray := step.Spec.Array != nil; {
+	case s.file != nil && hasArray && s.action == rerun.Complete:
+		step.Chosen = workflow.Chosen(s.outcome.Unsuccessful())
+	case s.file == nil && hasArray, s.action == rerun.Complete:
+		err = r.copyElements(ctx, s, &step)
+	}
+	return step, err
+}
+
+// linkDependencies makes a new step depend on the tasks that stand for its dependencies in the new run.
+func (r *repair) linkDependencies(ctx context.Context, s *repairStep, step *task.Step) (err error) {
+	if step.After, step.Spec.After = nil, nil; len(s.external) > 0 {
+		if step.Spec.After, err = r.renew(ctx, cmp.Or(s.old.ID, r.old.ID), s.external); err != nil {
+			return err
+		}
+	}
+	for _, e := range s.after {
+		input, a := e.step, e.After
+		if input.action == rerun.Run || input.action == rerun.Complete && a.Each != task.EachElement {
+			step.After = append(step.After, task.StepAfter{Step: input.index, If: a.If, Each: a.Each})
+			if a.Each == task.EachItem {
+				step.Spec = workflow.WithArray(step.Spec, nil)
+			}
+			continue
+		}
+		if a.Task = input.reusedAs(); input.old.Spec.Array != nil && needsSuccess(a) && !input.old.Spec.AllowFailure {
+			a.Task = input.old.ID // an array counts its retries, but a retry may lack elements
+			if rerun.Earlier(a.Task, input.old.Spec) != "" && (a.Each == task.EachElement || input.old.Spec.RetryOf == "") {
+				full, _, err := r.fullRun(ctx, a.Task)
+				if err != nil {
+					return err
+				}
+				a.Task = full.id
+			}
+		}
+		if a.Each == task.EachItem && a.Task != e.Task && s.action == rerun.Run { // a manual retry has new items
+			step.Spec = workflow.WithArray(step.Spec, nil)
+		}
+		step.Spec.After = append(step.Spec.After, a)
+	}
+	return nil
+}
+
+// renew updates the dependencies of a task on tasks outside the workflow.
+func (r *repair) renew(ctx context.Context, of task.ID, after []task.After) ([]task.After, error) {
+	var elementWise []task.After
+	if i := slices.IndexFunc(after, func(a task.After) bool { return a.Each == task.EachElement }); i >= 0 {
+		elementWise, after = after[i:i+1], slices.Concat(after[:i], after[i+1:])
+	}
+	renewed, unmet, err := r.c.Renew(ctx, after, r.Renewed)
+	if err != nil || unmet == "" {
+		return slices.Concat(renewed, elementWise), err
+	}
+	if slices.ContainsFunc(after, func(a task.After) bool { return a.If == task.IfFailed }) && of != r.old.ID {
+		return slices.Concat(after, elementWise), nil // the step handles a failure that has not happened, so it may be skipped
+	}
+	return nil, fmt.Errorf("%s %w: %s", of, ErrNotAgain, unmet)
+}
+
+// copyElements stores the elements that must run again in a step that is an array.
+func (r *repair) copyElements(ctx context.Context, s *repairStep, step *task.Step) error {
+	a, ranges, err := r.fullRun(ctx, s.old.ID)
+	if err != nil {
+		return err
+	}
+	if s.action == rerun.Complete {
+		ranges = s.outcome.Unsuccessful()
+	}
+	shape, e, err := a.Again(ctx, ranges)
+	if err != nil {
+		return err
+	}
+	if shape.Chosen = countOf(ranges) < shape.Count; shape.Chosen { // otherwise readers ignore the earlier runs
+		step.Chosen = workflow.Chosen(ranges)
+	}
+	if s.file != nil {
+		shape.Together, shape.MaxFails = step.Spec.EachJobs, step.Spec.EachMaxFails
+	}
+	step.Spec.Array, step.Values = &shape, e.Values
+	return r.checkValues(a, e.Values)
+}
+
+// fullRun returns the newest run of an array that has all elements, starting from the given run.
+func (r *repair) fullRun(ctx context.Context, id task.ID) (full *Array, ranges []array.Range, _ error) {
+	for id != "" {
+		a, err := r.c.Array(ctx, id)
+		if errors.Is(err, ErrNoArray) && full != nil { // a fan-out that never got its items
+			break
+		}
+		if errors.Is(err, ErrNoTask) {
+			err = fmt.Errorf("%s %w: the history does not keep the elements of an array", id, ErrNotAgain)
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+		progress, err := a.Progress(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		own := slices.Collect(progress.Ranges(0, func(l array.Letter) bool { return l != array.NotChosen }))
+		if full == nil || countOf(own) > countOf(ranges) {
+			full, ranges = a, own
+		}
+		if id = rerun.Earlier(id, a.Spec); countOf(own) == a.Spec.Array.Count {
+			break
+		}
+	}
+	return full, ranges, nil
+}
+
+func countOf(ranges []array.Range) (n int) {
+	for _, r := range ranges {
+		n += r.Len()
+	}
+	return n
+}
