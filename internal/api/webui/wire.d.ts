@@ -367,7 +367,7 @@ export interface Repair {
   "changes"?: RetriesChanges;
   "dry_run"?: boolean;
   "from"?: Array<string>;
-  "ids": Array<string> | null;
+  "ids": Array<string | number> | null | null;
   "spec"?: TaskSpec;
   "workflow"?: Workflow;
 }

@@ -370,7 +370,7 @@ Repair = TypedDict("Repair", {
     "changes": NotRequired['RetriesChanges'],
     "dry_run": NotRequired['bool'],
     "from": NotRequired['list[str]'],
-    "ids": 'list[str] | None',
+    "ids": 'list[str | int] | None | None',
     "spec": NotRequired['TaskSpec'],
     "workflow": NotRequired['Workflow'],
 })
