@@ -53,6 +53,16 @@ func (c *Client) seal(ctx context.Context, spec task.Spec, values [][]byte) (tas
 	return key.Seal(spec, values, submitter.Token), nil
 }
 
+// sealHooks seals the hooks of a new workflow whose steps the client creates. The workflow itself runs no command.
+func (c *Client) sealHooks(ctx context.Context, spec task.Spec) (task.Spec, error) {
+	if spec.OnSuccess == nil && spec.OnFailure == nil || caller.Inherits(ctx) {
+		return spec, nil
+	}
+	sealed, err := c.seal(ctx, spec, nil)
+	spec.OnSuccess, spec.OnFailure = sealed.OnSuccess, sealed.OnFailure
+	return spec, err
+}
+
 // sealCopy updates the seal of a copy of a sealed task. If its owner submits the copy with another token, the
 // copy's attempts get the rights of that token.
 func (c *Client) sealCopy(ctx context.Context, spec task.Spec) (task.Spec, error) {

@@ -44,6 +44,9 @@ func (c *Client) SubmitWorkflow(ctx context.Context, spec task.Spec, reused ...t
 		return nil, nil, err
 	}
 	stored, err := withoutPlan(spec)
+	if err == nil {
+		stored, err = c.sealHooks(ctx, stored)
+	}
 	if err != nil {
 		return nil, nil, err
 	}

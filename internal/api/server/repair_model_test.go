@@ -271,7 +271,8 @@ func TestCorrectionNeedsOwnerAndScope(t *testing.T) {
 	f.addServiceToken()
 	alice := f.client("alice")
 	plan := []task.Step{{Name: "a", Spec: task.Spec{Handler: "fail"}}}
-	run := must(alice.SubmitWorkflow(t.Context(), task.Spec{Workflow: &task.Workflow{Plan: plan}, OnFailure: &task.Spec{Handler: "echo"}}))
+	hook := &task.Spec{Handler: "echo"}
+	run := must(alice.SubmitWorkflow(t.Context(), task.Spec{Workflow: &task.Workflow{Plan: plan}, OnFailure: hook, OnSuccess: hook}))
 	must(alice.Wait(t.Context(), run.Ref))
 	const route = "POST /v1/tasks/resume"
 	body := `{"ids":["` + string(run.ID) + `"],"workflow":{"tasks":{"a":{"run":"true"}}}}`
@@ -279,7 +280,14 @@ func TestCorrectionNeedsOwnerAndScope(t *testing.T) {
 	f.expect(200, "belongs to alice", "bob", route, body)
 	f.expect(200, "only its owner", "admin", route, body)
 	f.expect(200, `"as":{"id":"task-`, "alice", route, body)
-	if r := must(alice.WaitWithRetries(t.Context(), run.Ref)); r.Status != task.StatusDone {
+	r := must(alice.WaitWithRetries(t.Context(), run.Ref))
+	if r.Status != task.StatusDone {
 		t.Errorf("the corrected workflow is %s", r.Status)
+	}
+	key := must(new(seal.KeyCache).Get(t.Context(), must(f.server.sessions.Session(t.Context()))))
+	for _, w := range must(f.server.queue.Specs(t.Context(), []task.ID{run.ID, r.ID})) {
+		if err := key.Verify(must(task.ParseSpec(w.Spec.Hook(w.ID, task.Status(w.State), 0, task.Attempt{})))); err != nil {
+			t.Errorf("the hook of %s: %v", w.ID, err)
+		}
 	}
 }
