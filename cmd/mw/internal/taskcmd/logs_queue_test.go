@@ -101,7 +101,7 @@ func (q *fanOutQueue) Output(context.Context, ops.Ref, submit.Result, submit.Str
 
 func TestLogsFollowsFanOutThatExpandsBetweenReads(t *testing.T) {
 	q := &fanOutQueue{arrayQueue: arrayQueue{batches: []array.Range{{First: 0, Last: 1}}}}
-	got := runLogs(t, "follow", func(c *cli.Context, out *logOutput) error { return showLogs(c, q, loggedTask, out) })
+	got := runLogs(t, "follow", func(c *cli.Context, out *logOutput) error { return showLogs(c, q, loggedTask, false, out) })
 	if want := "0\n1\n"; got != want {
 		t.Errorf("stdout = %q, want %q", got, want)
 	}
