@@ -146,6 +146,7 @@ func (c *call) admitCorrection(ctx context.Context, b api.Repair) (*task.Spec, e
 		if err != nil {
 			return nil, err
 		}
+		workflow.ExpandKeys(&spec)
 		b.Spec = &spec
 	}
 	return b.Spec, c.admitSpec(ctx, b.Spec)

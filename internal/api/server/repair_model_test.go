@@ -291,3 +291,18 @@ func TestCorrectionNeedsOwnerAndScope(t *testing.T) {
 		}
 	}
 }
+
+func TestCorrectionExpandsKeys(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	alice := f.client("alice")
+	plan := []task.Step{{Name: "a", Spec: task.Spec{Handler: "fail"}}}
+	run := must(alice.SubmitWorkflow(t.Context(), task.Spec{Workflow: &task.Workflow{Plan: plan}}))
+	must(alice.Wait(t.Context(), run.Ref))
+	const corrected = `{"params":{"day":"7"},"tasks":{"a":{"run":"true","unique":"load-$day"}}}`
+	f.expect(200, `"as":{"id":"task-`, "alice", "POST /v1/tasks/resume", `{"ids":["`+string(run.ID)+`"],"workflow":`+corrected+`}`)
+	r := must(alice.WaitWithRetries(t.Context(), run.Ref))
+	if key := must(f.server.queue.Client.Steps(t.Context(), r.ID))[0].Spec.Key; !strings.HasSuffix(key, "load-7") {
+		t.Errorf("the corrected step has the key %q, want load-7", key)
+	}
+}
