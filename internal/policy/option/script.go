@@ -50,7 +50,11 @@ func ApplyScript(spec *task.Spec, use ScriptUse) error {
 	options := strings.Join(words[1:], " ")
 	strict, isShell := strictOptions[programName(words[0])]
 	if !isShell || !settableOptions().MatchString(options) {
-		if isShell && (use.HasItems || use.HasNumbers) && placeholder().MatchString(text) {
+		hasPlaceholders := (use.HasItems || use.HasNumbers) && placeholder().MatchString(text)
+		if isShell && !use.IsScript && (hasPlaceholders || len(spec.Stdin) > 0) && !failureOption().MatchString(options) {
+			return nil // The text cannot run as a file, and 1.1.0 accepts it, so the #! line stays a comment.
+		}
+		if isShell && hasPlaceholders {
 			return errors.New("with the options in its #! line, the script cannot have placeholders: use $1 or $MW_INDEX")
 		}
 		if isShell && use.IsScript {
@@ -76,6 +80,7 @@ func ApplyScript(spec *task.Spec, use ScriptUse) error {
 }
 
 var (
+	failureOption = lazyregexp.New(`(^| )-[a-zA-Z]*[euo]`)
 	firstArgument = lazyregexp.New(`\$\{?[1@*]`)
 	placeholder   = lazyregexp.New(`[^$]\{[\pL\pN_#./-]*\}`)
 )
