@@ -62,6 +62,9 @@ func ApplyScript(spec *task.Spec, use ScriptUse) error {
 		}
 		return runAsFile(spec, words, text)
 	}
+	if use.IsScript && use.HasItems && firstArgument().MatchString(text) && strings.Contains(text, "{}") {
+		return errors.New(`the script has both $1 and {}, which mw would replace with the item: write "$1" for the item, and \{\} for literal braces`)
+	}
 	// The prefixes share the first line, so that the shell reports the right line numbers.
 	if options != "" {
 		text = "set " + options + "; " + text

@@ -22,3 +22,16 @@ func TestRunWithLoginShebang(t *testing.T) {
 		}
 	}
 }
+
+func TestScriptWithArgumentAndBracesIsRejected(t *testing.T) {
+	for text, isRejected := range map[string]bool{
+		`find "$1" -exec rm {} +`:   true,
+		`find "$1" -exec rm \{\} +`: false,
+		`echo {}`:                   false,
+	} {
+		err := ApplyScript(&task.Spec{Shell: text}, ScriptUse{IsScript: true, HasItems: true})
+		if (err != nil) != isRejected {
+			t.Errorf("%s: error = %v, want rejection = %v", text, err, isRejected)
+		}
+	}
+}
