@@ -115,7 +115,9 @@ func (q *historyQueue) Select(context.Context, task.ID, ...array.Selection) (ops
 }
 
 func TestLogsReturnsForArrayInHistory(t *testing.T) {
-	got := runLogs(t, "follow", func(c *cli.Context, out *logOutput) error { return showLogs(c, &historyQueue{}, loggedTask, out) })
+	got := runLogs(t, "follow", func(c *cli.Context, out *logOutput) error {
+		return showLogs(c, &historyQueue{}, loggedTask, false, out)
+	})
 	if got != "" {
 		t.Errorf("stdout = %q, want none", got)
 	}
@@ -171,7 +173,7 @@ func TestLogsPrintsAttemptThatEndsBetweenReads(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			stderr := captureStderr(t)
-			got := runLogs(t, "both", func(c *cli.Context, out *logOutput) error { return showLogs(c, &tt.queue, loggedTask, out) })
+			got := runLogs(t, "both", func(c *cli.Context, out *logOutput) error { return showLogs(c, &tt.queue, loggedTask, false, out) })
 			if want := "stdout\nstderr\n"; got != want {
 				t.Errorf("stdout = %q, want %q", got, want)
 			}
