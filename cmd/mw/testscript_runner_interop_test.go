@@ -115,7 +115,7 @@ func fileOfRole(role task.Role) string {
 }
 
 // viewing matches the command lines that only read, for which the viewer role is enough.
-var viewing = lazyregexp.New(`^((ps|status|explain|events|wait|logs|results|files|workers|doctor|top|report) |(queue|limit|cron) (ls |show |-|$))`)
+var viewing = lazyregexp.New(`^((ps|status|explain|events|wait|logs|results|files|workers|usage|doctor|top|report) |(queue|limit|cron) (ls |show |-|$))`)
 
 // roleOf returns the lowest role that a command line needs.
 func roleOf(args []string) task.Role {
@@ -127,7 +127,7 @@ func roleOf(args []string) task.Role {
 		return task.RoleWorker
 	case strings.HasPrefix(command, "zk "):
 		return task.RoleServer // Scripts use "mw zk" to imitate any role, so it needs the highest role.
-	case viewing().MatchString(command):
+	case viewing().MatchString(command) && !strings.HasPrefix(command, "workers rm "):
 		return task.RoleViewer
 	}
 	return task.RoleClient
