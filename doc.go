@@ -76,5 +76,5 @@
 // [github.com/mwqueue/mw/local] embeds a whole queue in one process.
 // [github.com/mwqueue/mw/submit] and [github.com/mwqueue/mw/worker] are the lower-level client and
 // worker, which also handle shell commands. [github.com/mwqueue/mw/coordinator] provides locks and
-// leader election. docs/reference/znodes.md specifies the stored data, for programs in other languages.
+// leader election. docs/internals/znodes.md specifies the stored data, for programs in other languages.
 package mw

@@ -13,7 +13,7 @@
 // A [Session] suits programs that own ephemeral state, such as a registration, a lock or the master
 // role. Other programs can use a [Client], which replaces a lost session automatically.
 //
-// Package task describes the znodes of the queue. docs/reference/znodes.md describes them for programs
+// Package task describes the znodes of the queue. docs/internals/znodes.md describes them for programs
 // in other languages.
 //
 // # Guarantees

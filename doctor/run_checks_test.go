@@ -270,7 +270,7 @@ func TestFreshShortLivedCertificateIsNotReported(t *testing.T) {
 }
 
 func TestEveryCheckIsDocumented(t *testing.T) {
-	page, err := os.ReadFile("../docs/operations/doctor.md")
+	page, err := os.ReadFile("../docs/operations/troubleshooting.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -278,7 +278,7 @@ func TestEveryCheckIsDocumented(t *testing.T) {
 	for _, c := range Checks() {
 		row := strings.Index(string(page), "\n| `"+c.Name+"` |")
 		if row < at {
-			t.Errorf("docs/operations/doctor.md lacks a row for %q, or has it out of order", c.Name)
+			t.Errorf("docs/operations/troubleshooting.md lacks a row for %q, or has it out of order", c.Name)
 		}
 		at = row
 	}

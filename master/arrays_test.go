@@ -14,7 +14,7 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// elementWorker is a fake worker that runs array elements as docs/reference/znodes.md specifies. It reports
+// elementWorker is a fake worker that runs array elements as docs/internals/znodes.md specifies. It reports
 // each range separately.
 type elementWorker struct {
 	*fakeWorker

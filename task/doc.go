@@ -27,7 +27,7 @@
 // leave malformed fields zero. Readers ignore unknown fields, so a spec lists the features that
 // must not be ignored in [Spec].Requires.
 //
-// docs/reference/znodes.md specifies the same records for programs in other languages. A new field must be
+// docs/internals/znodes.md specifies the same records for programs in other languages. A new field must be
 // documented there, and needs omitempty or omitzero so that the encoding of existing records does
 // not change.
 package task

@@ -8,10 +8,10 @@ import (
 	"testing"
 )
 
-// docs/reference/znodes.md is the specification for programs in other languages. It must mention every field of
+// docs/internals/znodes.md is the specification for programs in other languages. It must mention every field of
 // every record in that record's section.
 func TestEveryFieldIsDocumented(t *testing.T) {
-	page, err := os.ReadFile("../docs/reference/znodes.md")
+	page, err := os.ReadFile("../docs/internals/znodes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,20 +28,20 @@ func TestEveryFieldIsDocumented(t *testing.T) {
 		for _, field := range reflect.VisibleFields(reflect.TypeOf(record)) {
 			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 			if !field.Anonymous && !strings.Contains(sections[title], "`"+name+"`") {
-				t.Errorf("docs/reference/znodes.md, section %q, does not mention %q", title, name)
+				t.Errorf("docs/internals/znodes.md, section %q, does not mention %q", title, name)
 			}
 		}
 	}
 }
 
 func TestEveryCapabilityIsDocumented(t *testing.T) {
-	page, err := os.ReadFile("../docs/reference/znodes.md")
+	page, err := os.ReadFile("../docs/internals/znodes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, word := range Words() {
 		if !strings.Contains(string(page), "`"+word+"`") {
-			t.Errorf("docs/reference/znodes.md does not mention the capability %q", word)
+			t.Errorf("docs/internals/znodes.md does not mention the capability %q", word)
 		}
 	}
 }

@@ -83,17 +83,17 @@ func TestAccessOf(t *testing.T) {
 	}
 }
 
-// docs/reference/znodes.md must contain the entries of accessTable, for operators who set ACLs by
+// docs/internals/znodes.md must contain the entries of accessTable, for operators who set ACLs by
 // hand.
 func TestAccessTableIsDocumented(t *testing.T) {
-	page, err := os.ReadFile("../docs/reference/znodes.md")
+	page, err := os.ReadFile("../docs/internals/znodes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	inContract := func(what string, a Access) {
 		line := fmt.Sprintf("| %s | %s | %s | %s | %s |", what, roleCell(a.Read), roleCell(a.Write), roleCell(a.Create), roleCell(a.Delete))
 		if !strings.Contains(string(page), line) {
-			t.Errorf("docs/reference/znodes.md lacks %s", line)
+			t.Errorf("docs/internals/znodes.md lacks %s", line)
 		}
 	}
 	for _, row := range accessTable {
@@ -102,7 +102,7 @@ func TestAccessTableIsDocumented(t *testing.T) {
 	inContract("any other", defaultAccess)
 }
 
-// roleCell formats a role as docs/reference/znodes.md does.
+// roleCell formats a role as docs/internals/znodes.md does.
 func roleCell(r Role) string {
 	if r == 0 {
 		return "–"

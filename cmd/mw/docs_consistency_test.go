@@ -288,7 +288,8 @@ func TestTroubleshootingQuotesRealMessages(t *testing.T) {
 	said := regexp.MustCompile(`%[.0-9]*[a-z]`).ReplaceAllString(code.String(), "…")
 	// Messages of the system and the shell.
 	others := []string{"connection refused", "address already in use", "No such file or directory", "not found", "$NAME"}
-	for _, row := range regexp.MustCompile("(?m)^\\| ([^|]*`[^|]*) \\|").FindAllStringSubmatch(string(page), -1) {
+	symptoms, _, _ := strings.Cut(string(page), "\n## Checks of mw doctor") // Package doctor tests that section.
+	for _, row := range regexp.MustCompile("(?m)^\\| ([^|]*`[^|]*) \\|").FindAllStringSubmatch(symptoms, -1) {
 		for _, found := range regexp.MustCompile("`([^`]*)`").FindAllStringSubmatch(row[1], -1) {
 			if text := strings.Trim(found[1], " …"); !slices.Contains(others, text) && !strings.Contains(said, text) {
 				t.Errorf("docs/operations/troubleshooting.md: the code has no message %q", text)

@@ -12,7 +12,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// arrayModel simulates the array protocol of docs/reference/znodes.md in memory: the znodes, the workers, and a
+// arrayModel simulates the array protocol of docs/internals/znodes.md in memory: the znodes, the workers, and a
 // master that can lose its state.
 type arrayModel struct {
 	count    int

@@ -17,7 +17,7 @@
 // # Each element is recorded once
 //
 // At any time, an element is either waiting, covered by an assignment, or recorded as finished in a
-// part or in the progress. Each transaction in docs/reference/znodes.md, section "Arrays", moves elements from
+// part or in the progress. Each transaction in docs/internals/znodes.md, section "Arrays", moves elements from
 // one of these states to another. Callers must follow these rules:
 //
 //   - A worker writes everything that [Turn.Report] returns in one transaction.

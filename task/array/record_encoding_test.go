@@ -146,10 +146,10 @@ func TestResultsShareBlocks(t *testing.T) {
 	}
 }
 
-// docs/reference/znodes.md is the specification for programs in other languages, and must mention every field
+// docs/internals/znodes.md is the specification for programs in other languages, and must mention every field
 // and letter.
 func TestEveryFieldIsDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../docs/reference/znodes.md")
+	page, err := os.ReadFile("../../docs/internals/znodes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -158,13 +158,13 @@ func TestEveryFieldIsDocumented(t *testing.T) {
 		for _, field := range reflect.VisibleFields(reflect.TypeOf(record)) {
 			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 			if !strings.Contains(section, "`"+name+"`") {
-				t.Errorf("docs/reference/znodes.md, section \"Arrays\", does not mention field %q of %T", name, record)
+				t.Errorf("docs/internals/znodes.md, section \"Arrays\", does not mention field %q of %T", name, record)
 			}
 		}
 	}
 	for _, l := range precedence {
 		if l := Letter(l); l.Charged() == 0 && !strings.Contains(section, "`"+string(l)+"`") {
-			t.Errorf("docs/reference/znodes.md, section \"Arrays\", does not mention the letter %q", l)
+			t.Errorf("docs/internals/znodes.md, section \"Arrays\", does not mention the letter %q", l)
 		}
 	}
 }

@@ -25,5 +25,5 @@
 //	array_report_commit.go      transactions that create parts and update or delete assignments
 //	array_value_cache.go        reads and caches the values of elements
 //
-// The section "Arrays" of docs/reference/znodes.md specifies the records.
+// The section "Arrays" of docs/internals/znodes.md specifies the records.
 package turns

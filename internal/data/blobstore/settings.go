@@ -1,5 +1,5 @@
 // Package blobstore connects a cluster to its blob store, which holds the inputs and artifacts of
-// tasks. docs/reference/znodes.md specifies the znodes and the keys.
+// tasks. docs/internals/znodes.md specifies the znodes and the keys.
 //
 //	c := blobstore.NewClient(sessions.Session, servers)
 //	r, err := c.Store(time.Minute).Open(ctx, key)

@@ -9,7 +9,7 @@ import (
 // A Cause is the scheduler's reason for not assigning a task. Masters send these values to clients.
 type Cause string
 
-// The causes. docs/reference/znodes.md describes them.
+// The causes. docs/internals/znodes.md describes them.
 const (
 	Parked       Cause = "parked"
 	Unsupported  Cause = "unsupported"

@@ -173,7 +173,7 @@ func enforceACLs(c *cli.Context, q acl.Queue, ids task.Identities) error {
 		console.Notef("warning: other programs use these servers (%s), so / stays open and any client could become the queue's master; give the queue its own chroot, as in --servers HOST:PORT/mw", abbreviateList(last.Others))
 	}
 	if last.Changed > 0 {
-		console.Notef("warning: some programs are still creating world-writable znodes (%d in the last pass); make them set the ACLs described in docs/reference/znodes.md, and run this command again", last.Changed)
+		console.Notef("warning: some programs are still creating world-writable znodes (%d in the last pass); make them set the ACLs described in docs/internals/znodes.md, and run this command again", last.Changed)
 	}
 	fmt.Fprintf(c.App.Writer, "access files are enforced on %d znodes\n", last.Seen)
 	return nil
