@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/sys/fourletter"
+	"github.com/mwqueue/mw/internal/testing/testenv"
 )
 
 // ServerScript and Shell are the paths of zkServer.sh and zkCli.sh in Debian's package.
@@ -31,6 +32,10 @@ const JVMFlags = "-XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xshare:auto"
 // SuperDigest is the superuser digest of the servers that this package starts. The credentials are
 // "super:secret".
 const SuperDigest = "super:lK75jTNcA+U9vtVEw5vB51mj/w4="
+
+// Version39 is a comment line for zoo.cfg. It makes [Start], [StartEnsemble] and [LaunchFile] run
+// ZooKeeper 3.9.4 from conda-forge instead of Debian's 3.8.0. That server has no AdminServer.
+const Version39 = "# Apache ZooKeeper 3.9"
 
 // startTimeout limits the wait for a JVM to start, and allows for a busy machine.
 const startTimeout = 90 * time.Second
@@ -194,23 +199,37 @@ func (s *Server) run() {
 // launch starts the process.
 func (s *Server) launch() {
 	s.t.Helper()
-	if s.classes == "" && !s.netty {
-		s.classes = classSharingFlags(s.t)
-	}
+	cmd := s.command()
 	out, err := os.OpenFile(filepath.Join(s.dir, "out"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	defer out.Close()
-	cmd := exec.Command(ServerScript, "start-foreground", s.cfg)
-	cmd.Env = append(os.Environ(), "JMXDISABLE=true", "ZOO_LOG_DIR="+s.dir, "JVMFLAGS=-Xmx512m "+JVMFlags+s.classes+
-		" -Dzookeeper.extendedTypesEnabled=true -Dzookeeper.forceSync=no -Dznode.container.checkIntervalMs=3600000 -Dzookeeper.DigestAuthenticationProvider.superDigest="+SuperDigest+s.nettyFlag())
 	cmd.Stdout, cmd.Stderr = out, out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
 		s.t.Fatalf("reference: start: %v", err)
 	}
 	s.cmd = cmd
+}
+
+// command returns the command that runs the ZooKeeper version that the server's zoo.cfg selects.
+func (s *Server) command() *exec.Cmd {
+	s.t.Helper()
+	const flags = "-Xmx512m " + JVMFlags + " -Dzookeeper.extendedTypesEnabled=true -Dzookeeper.forceSync=no" +
+		" -Dznode.container.checkIntervalMs=3600000 -Dzookeeper.DigestAuthenticationProvider.superDigest=" + SuperDigest
+	if text, _ := os.ReadFile(s.cfg); strings.Contains(string(text), Version39) {
+		java, classPath := testenv.ZooKeeper39(s.t)
+		args := strings.Fields(flags + " " + os.Getenv("SERVER_JVMFLAGS")) // as in zkServer.sh
+		args = append(args, "-Dzookeeper.admin.enableServer=false", "-Dlog4j2.disableJmx=true", "-cp", classPath)
+		return exec.Command(java, append(args, "org.apache.zookeeper.server.quorum.QuorumPeerMain", s.cfg)...)
+	}
+	if s.classes == "" && !s.netty {
+		s.classes = classSharingFlags(s.t)
+	}
+	cmd := exec.Command(ServerScript, "start-foreground", s.cfg)
+	cmd.Env = append(os.Environ(), "JMXDISABLE=true", "ZOO_LOG_DIR="+s.dir, "JVMFLAGS="+flags+s.classes+s.nettyFlag())
+	return cmd
 }
 
 // nettyFlag returns the JVM flag that adds Debian's Netty JARs to the class path, if the server

@@ -11,5 +11,10 @@
 //	ref := reference.StartEnsemble(t, 3)
 //	ref.Leader(t).Kill()
 //
+// To start ZooKeeper 3.9.4 instead of Debian's 3.8.0:
+//
+//	reference.Interop(t)
+//	ref := reference.Start(t, reference.Version39)
+//
 // These tests run only if MW_INTEROP is set, and are skipped otherwise.
 package reference
