@@ -25,6 +25,27 @@ type network struct {
 
 const networkAddr = "198.51.100."
 
+// ranIsolated runs the calling test again in a network namespace of its own, and returns true. In that
+// run it returns false. A test must not call newNetwork in the host's namespace while other packages are
+// tested: Chromium aborts its requests whenever an address appears or disappears.
+func ranIsolated(t *testing.T) bool {
+	t.Helper()
+	const marker = "TEST_NETWORK_IS_ISOLATED"
+	if os.Getenv(marker) != "" {
+		return false
+	}
+	args := []string{"--net", "--mount", "sh", "-c", `ip link set lo up && exec "$@"`, "sh"}
+	args = append(append(args, os.Args...), "-test.run=^"+t.Name()+"$", "-test.count=1", "-test.v=true", "-test.testlogfile=")
+	cmd := exec.CommandContext(t.Context(), "unshare", args...)
+	cmd.Env = append(os.Environ(), marker+"=1")
+	out, err := cmd.CombinedOutput()
+	t.Logf("%s", out)
+	if err != nil || !strings.Contains(string(out), "--- PASS: "+t.Name()) {
+		t.Fatalf("the test did not pass in its namespace: %v", err)
+	}
+	return true
+}
+
 func newNetwork(t *testing.T) *network {
 	t.Helper()
 	n := &network{t: t, prefix: fmt.Sprintf("mw%d-", os.Getpid()), hosts: make(map[string]int)}

@@ -27,6 +27,9 @@ func TestInteropOutputFromRemoteWorker(t *testing.T) {
 		t.Skip("requires root; not tested: output from another host")
 	}
 	reference.Install(t, "/usr/sbin/ip", "iproute2")
+	if ranIsolated(t) {
+		return
+	}
 	const most = 100 << 20 // bytes of memory
 	n := newNetwork(t)
 	c := startCluster(t, mwtest.Config{SessionTimeout: 20 * time.Second, Servers: n.startServer(), Via: n.enter})
