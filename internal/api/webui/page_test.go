@@ -12,7 +12,7 @@ import (
 // policy and the size of responses, and defines the functions that the tests' expressions use.
 const pageHelpers = `
 window.faults = [];
-addEventListener('error', event => faults.push(event.message));
+addEventListener('error', event => faults.push(event.message ?? 'failed to load ' + (event.target.src ?? event.target.href)), true);
 addEventListener('unhandledrejection', event => faults.push(String(event.reason)));
 addEventListener('securitypolicyviolation', event => faults.push('policy violation: ' + event.violatedDirective));
 console.error = error => faults.push(error.stack ?? String(error));

@@ -174,4 +174,5 @@ function App() {
   return status === 'signed in' ? html`<${Shell} onSignOut=${() => signOut()} />` : html`<${SignIn} error=${error} onToken=${acceptToken} />`;
 }
 
+document.querySelector('#starting').remove();
 render(html`<${App} />`, document.body.appendChild(document.createElement('div')));
