@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/servercmd"
+	"github.com/mwqueue/mw/cmd/mw/internal/submitcmd"
 )
 
 func TestHelpFitsATerminal(t *testing.T) {
@@ -53,6 +55,23 @@ func TestHelpFitsATerminal(t *testing.T) {
 	for _, want := range []string{"\nFlags:\n   --config FILE ", "\n\nFlags for TLS with clients:\n   --tls-listen ADDR "} {
 		if !strings.Contains(page.String(), want) {
 			t.Errorf("the help of mw server has no %q", want)
+		}
+	}
+}
+
+func TestSubmitHelpStartsWithCommonFlags(t *testing.T) {
+	var page bytes.Buffer
+	printHelp(&page, cmdline.CommandHelp, submitcmd.SubmitCommand())
+	firstScreen := strings.Join(strings.Split(page.String(), "\n")[:24], "\n")
+	flags := regexp.MustCompile(`--[a-z][a-z-]*`).FindAllString(firstScreen, -1)
+	for _, want := range []string{"--detach", "--input", "--retries", "--mem"} {
+		if !slices.Contains(flags, want) {
+			t.Errorf("the first screen lacks %s", want)
+		}
+	}
+	for _, flag := range flags {
+		if !regexp.MustCompile(`(?m)^   ` + flag + `[ ,]`).Match(page.Bytes()) {
+			t.Errorf("the first screen names %s, which the help does not describe", flag)
 		}
 	}
 }

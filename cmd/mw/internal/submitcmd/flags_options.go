@@ -14,11 +14,29 @@ import (
 // optionFlags returns the flags of the options in the given groups of the option table.
 func optionFlags(groups ...string) (flags []cli.Flag) {
 	for _, o := range option.Table {
+		o.Group = helpGroup(o)
 		if slices.Contains(groups, o.Group) && !o.Is(option.NoFlag) {
 			flags = append(flags, optionFlag(o))
 		}
 	}
 	return flags
+}
+
+// The help moves some general options into these groups, so that its first group stays short.
+const (
+	environmentGroup   = "Environment"
+	deduplicationGroup = "Idempotency keys and deduplication"
+)
+
+// helpGroup returns the heading under which the help lists an option.
+func helpGroup(o option.Option) string {
+	switch o.Name {
+	case "env", "secret", "dir", "here", "stdin", "shell", "export":
+		return environmentGroup
+	case "key", "key-for", "unique", "debounce", "max-delay", "successor":
+		return deduplicationGroup
+	}
+	return o.Group
 }
 
 func optionFlag(o option.Option) cli.Flag {

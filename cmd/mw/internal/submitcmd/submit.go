@@ -39,16 +39,26 @@ func SubmitCommand() *cli.Command {
 			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "stream the output while the command runs"},
 			&cli.BoolFlag{Name: "pty", Usage: "run the command interactively, in a terminal on the worker; needs a direct connection to the worker"},
 			&cli.StringFlag{Name: "script", Usage: "upload the script `FILE` and run it in the current directory with the given arguments; #MW and #SBATCH lines at its top set flags"},
-		}, optionFlags("", option.Inputs), []cli.Flag{
+		}, optionFlags("", environmentGroup, option.Inputs), []cli.Flag{
 			cmdline.WaitIfFullFlag(),
 			&cli.StringFlag{Category: option.Inputs, Name: "fetch", Usage: "download the task's files into `DIR` when it finishes, overwriting existing files"},
 		}, optionFlags(option.Dependencies, option.Resources, option.Timing, option.Hooks, option.Arrays),
-			elementFlags(), fileFlags(), cmdline.ServiceFlags()),
+			elementFlags(), fileFlags(), optionFlags(deduplicationGroup), cmdline.ServiceFlags()),
 		Action: submitTask,
 	}
 }
 
-const submitHelp = `A single string is run with sh -c on the worker, or with bash if it uses bash
+const submitHelp = `Common flags (all flags are described below):
+   Waiting       --detach, --follow
+   Files         --input PATH, --fetch DIR, --here, --stdin
+   Environment   --env K=V, --secret NAME
+   Failures      --retries N, --timeout D, --on-failure CMD
+   Resources     --cpus N, --mem SIZE, --gpus N
+   Scheduling    --queue NAME, --priority N, --after TASKS, --at TIME
+   Naming        --name NAME, --key K
+   Workflows     --file FILE, --param K=V
+
+A single string is run with sh -c on the worker, or with bash if it uses bash
 syntax. Several arguments, or arguments after --, are run as a program, without
 a shell. Flags for mw go before the command. The command does not inherit this
 shell's environment variables, working directory or stdin; use --env, --here and
