@@ -25,7 +25,7 @@ type Array[A, R any] struct {
 
 // SubmitArray submits a job array that runs the handler once for each element of args, up to ten
 // million. Options such as [Timeout] and [Retry] apply to each element. An element's encoded result
-// is limited to 1 KiB.
+// is limited in size; see [MaxResult].
 //
 // SubmitArray returns when the whole array is stored durably. No element starts earlier.
 func (k *Kind[A, R]) SubmitArray(ctx context.Context, c *Client, args []A, options ...Option) (*Array[A, R], error) {

@@ -5,6 +5,9 @@
 
 Use this approach for functions that should stay loaded. "mw worker --handler" is simpler, but starts your program
 once per task. MW_SERVERS selects the cluster. The znode reference in the manual describes every znode and field used here.
+
+This worker runs one task at a time, and records only results and tracebacks. A cancelled function runs to completion,
+and its outcome is discarded. Tasks with dependencies, an expiry, hooks or at-most-once execution go to other workers.
 """
 
 import json
