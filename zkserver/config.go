@@ -101,9 +101,12 @@ type Config struct {
 	// authenticates with this password bypasses all ACLs. Default: no super user.
 	SuperDigest string
 
-	// EnforceAuth lists authentication schemes: "digest", "ip" or "x509". If the list is not empty,
-	// every client must have an identity in one of these schemes. A client without such an identity
-	// has its first request rejected and its connection closed. Default: none.
+	// SASL configures SASL authentication and the sasl ACL scheme. Default: off.
+	SASL SASL
+
+	// EnforceAuth lists authentication schemes: "digest", "ip", "sasl" or "x509". If the list is not
+	// empty, every client must have an identity in one of these schemes. A client without such an
+	// identity has its first request rejected and its connection closed. Default: none.
 	EnforceAuth []string
 
 	// SkipACL disables ACL checks for all clients.
@@ -172,7 +175,7 @@ type Config struct {
 	// Log receives the server's log. The zero Logger is silent.
 	Log zerolog.Logger
 
-	version uint8 // lets tests simulate an older or newer release; 0 means command.Version
+	version uint8 // lets tests simulate an older or newer release; 0 means command.Latest
 }
 
 func (c Config) withDefaults() (Config, error) {
@@ -231,6 +234,7 @@ func (c Config) rules() (rules tree.Rules) {
 		{c.EnforceQuotas, tree.EnforceQuota},
 		{c.NoTTL, tree.NoTTL},
 		{!c.X509, tree.NoX509},
+		{len(c.SASL.Passwords) > 0, tree.SASL},
 		{c.ReconfigEnabled, command.ReconfigEnabled},
 		{c.OneVoter, command.OneVoter},
 	} {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/mwqueue/mw/internal/security/digestmd5"
 	"github.com/mwqueue/mw/internal/sys/rawio"
 	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/operators"
@@ -88,6 +89,8 @@ type conn struct {
 	// The fields below are owned by readLoop.
 	nextSeq    uint32 // sequence number of the next command
 	identities []byte // the ids field, encoded for commands; replaced, never modified in place
+
+	saslExchange *digestmd5.Exchange // nil until the first SASL request; owned by readLoop
 
 	// readOnly is set if the client connected in read-only mode. Its session is then local to this
 	// member and not replicated. The handshake sets this flag after it has set the session fields.

@@ -20,6 +20,7 @@ import (
 const (
 	schemeDigest = "digest"
 	schemeIP     = "ip"
+	schemeSASL   = "sasl"
 	schemeX509   = "x509"
 	schemeSuper  = "super" // bypasses all ACLs; clients cannot request this scheme
 )

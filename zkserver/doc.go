@@ -41,6 +41,7 @@
 //	conn.go                     a connection's state and lifecycle
 //	conn_handshake.go           creating or resuming a session; read-only mode
 //	conn_auth.go                authentication
+//	conn_sasl.go                SASL authentication
 //	conn_receive.go             reading requests, with backpressure
 //	conn_queue.go               a connection's pending requests
 //	conn_send.go                writing replies and events; slow clients

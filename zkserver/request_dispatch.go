@@ -14,6 +14,7 @@ const (
 	isWrite                 // replicated through the log
 	isSync                  // answered after a ReadIndex
 	isAuth                  // adds an identity to the connection
+	isSASL                  // one step of a SASL exchange
 	isClose                 // a write, and the connection's last request
 	isAwait                 // answered when its condition holds
 	isUnknown               // answered with Unimplemented; then the connection is closed
@@ -108,7 +109,7 @@ var ops = map[wire.Op]*op{
 	wire.OpSync:         {tag: "SYNC", kind: isSync, read: readSync},
 	wire.OpAuth:         {tag: "AUTH", kind: isAuth, read: readNothing, zxid: zeroZxid, noKeepalive: true},
 	wire.OpCloseSession: {tag: "CLOS", kind: isClose},
-	wire.OpSASL:         {tag: "SASL", read: readSASL, zxid: zeroZxid, noKeepalive: true},
+	wire.OpSASL:         {tag: "SASL", kind: isSASL, read: sendSASLToken, zxid: zeroZxid, noKeepalive: true},
 }
 
 // These ops answer requests with an unknown opcode or a malformed body.
@@ -137,7 +138,7 @@ func (c *conn) dispatch(ctx context.Context, frame []byte) (more bool, err error
 	if !o.noKeepalive {
 		c.lastActive.Store(int64(c.srv.clock()))
 	}
-	if o.kind != isAuth && h.Op != wire.OpSASL && !c.hasRequiredAuth() {
+	if o.kind != isAuth && o.kind != isSASL && !c.hasRequiredAuth() {
 		o = authRequired
 	} else if c.readOnly.Load() {
 		o = o.whenReadOnly(c)
@@ -154,6 +155,8 @@ func (c *conn) dispatch(ctx context.Context, frame []byte) (more bool, err error
 		return true, c.sync(h.Xid, o, d.Rest())
 	case isAuth:
 		return c.auth(h.Xid, o, d.Rest())
+	case isSASL:
+		return c.sasl(ctx, h.Xid, o, d.Rest())
 	case isUnknown, isLast:
 		return false, c.serve(h.Xid, o, nil)
 	}

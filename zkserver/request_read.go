@@ -409,15 +409,3 @@ func rejectBody(_ *view, _ *wire.Decoder, b []byte) ([]byte, wire.Code) {
 func rejectWrite(_ *view, _ *wire.Decoder, b []byte) ([]byte, wire.Code) {
 	return b, wire.OperationTimeout
 }
-
-// readSASL behaves like a ZooKeeper server without SASL. A request with a token gets a reply
-// without a token, and a request without a token closes the connection.
-func readSASL(v *view, d *wire.Decoder, b []byte) ([]byte, wire.Code) {
-	var q wire.SASLRequest
-	q.Decode(d)
-	if d.Err() != nil || q.Token == nil {
-		v.err = errBadFrame
-	}
-	var reply wire.SASLResponse
-	return reply.Append(b), wire.OK
-}

@@ -50,13 +50,16 @@ func (c *conn) submit(ctx context.Context, xid int32, o *op, frame []byte) error
 // connOf extracts the connection number from a command's sequence number.
 func connOf(seq uint64) uint32 { return uint32(seq >> 32) }
 
-// requestRules returns the rules to attach to a new request. It omits the OneVoter rule until all
-// members support it.
+// requestRules returns the rules to attach to a new request. It omits a rule until all members
+// support it. An in-memory server has no node, and supports every rule.
 func (s *Server) requestRules() tree.Rules {
-	if s.rules&command.OneVoter != 0 && s.node.Version() < command.Needed(s.rules) {
-		return s.rules &^ command.OneVoter
+	rules := s.rules
+	for _, rule := range [...]tree.Rules{command.OneVoter, tree.SASL} {
+		if rules&rule != 0 && s.node != nil && s.node.Version() < command.Needed(rule) {
+			rules &^= rule
+		}
 	}
-	return s.rules
+	return rules
 }
 
 // proposeNext proposes the queued write at index queue.next.

@@ -196,7 +196,7 @@ func (s *Server) openState() error {
 		GuestAt:         cfg.Ensemble.mayAnswerGuest,
 		Check:           command.Check,
 		ListVersion:     s.replica.listVersion,
-		Version:         cmp.Or(cfg.version, command.Version),
+		Version:         cmp.Or(cfg.version, command.Latest()),
 		RaiseTo:         cmp.Or(cfg.version, command.Needed(cfg.rules())),
 		Log:             cfg.Log,
 		SegmentBytes:    cfg.SegmentBytes,

@@ -143,8 +143,8 @@ func (s *State) checkACLs() error {
 	return nil
 }
 
-// warnUnknownSchemes adds a warning if ACLs use schemes that mw does not support, such as sasl or
-// plug-in schemes.
+// warnUnknownSchemes adds a warning if ACLs use schemes that mw does not support, such as plug-in
+// schemes. It adds a separate warning for the sasl scheme, which needs configuration.
 func (s *State) warnUnknownSchemes() {
 	known := []string{"world", "digest", "ip", "x509", "auth"}
 	counts := map[string]int{}
@@ -156,6 +156,11 @@ func (s *State) warnUnknownSchemes() {
 				counts[a.Scheme]++
 			}
 		}
+	}
+	if n := counts["sasl"]; n > 0 {
+		delete(counts, "sasl")
+		s.Warnings = append(s.Warnings, fmt.Sprintf("sasl ACL entries grant access only if the server has a JAAS file "+
+			"with DIGEST-MD5 users; Kerberos is not supported (number of znodes: %d)", n))
 	}
 	if len(counts) == 0 {
 		return

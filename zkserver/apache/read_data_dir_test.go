@@ -115,7 +115,7 @@ func copyOf(t *testing.T, name string, change func([]byte) []byte) string {
 	return dir
 }
 
-func TestUnknownSchemesProduceOneWarning(t *testing.T) {
+func TestSASLAndUnknownSchemesProduceWarnings(t *testing.T) {
 	s := read(t, golden)
 	for _, path := range []string{"/a", "/p"} {
 		s.Znodes[path].ACL = []wire.ACL{{Perms: 31, Scheme: "sasl", ID: "u"}, {Perms: 1, Scheme: "sasl", ID: "v"}}
@@ -125,7 +125,7 @@ func TestUnknownSchemesProduceOneWarning(t *testing.T) {
 	if _, err := apache.Write(dir, s); err != nil {
 		t.Fatal(err)
 	}
-	if w := read(t, dir).Warnings; len(w) != 1 || !strings.HasSuffix(w[0], `: "ours" (1), "sasl" (2)`) {
+	if w := read(t, dir).Warnings; len(w) != 2 || !strings.HasSuffix(w[0], "znodes: 2)") || !strings.HasSuffix(w[1], `: "ours" (1)`) {
 		t.Errorf("warnings %q", w)
 	}
 }

@@ -63,7 +63,10 @@ const (
 	latestKind = AttachSession
 )
 
-// Version is the newest version of commands, rules and snapshots that this program supports; see
+// Version is the newest version that releases 1.0.0 and 1.1.0 support.
+const Version = 2
+
+// Latest returns the newest version of commands, rules and snapshots that this program supports; see
 // [ensemble.Config].
 //
 // During a rolling upgrade, members of two versions run together. A command that uses a new feature
@@ -77,20 +80,24 @@ const (
 //	1   kinds up to AttachSession, [tree.AllRules] and ReconfigEnabled,
 //	    snapshot format 2
 //	2   OneVoter
-const Version = 2
+//	3   [tree.SASL] and sasl identities
+//
+// NB: All bits of the rules byte are in use. Another rule needs a new Kind.
+func Latest() uint8 { return 3 }
 
 // These flags extend [tree.Rules]. ReconfigEnabled allows reconfig requests. OneVoter allows a
 // reconfig that leaves the ensemble with only one voting member.
 const (
 	ReconfigEnabled tree.Rules = 1 << 7
 	OneVoter        tree.Rules = 1 << 6
-
-	allRules = tree.AllRules | ReconfigEnabled | OneVoter
 )
 
-// Needed returns the lowest [Version] that supports a command with the given rules.
+// Needed returns the lowest version that supports a command with the given rules.
 func Needed(rules tree.Rules) uint8 {
-	if rules&OneVoter != 0 {
+	switch {
+	case rules&tree.SASL != 0:
+		return 3
+	case rules&OneVoter != 0:
 		return 2
 	}
 	return 1
@@ -208,9 +215,6 @@ func Check(b []byte) error {
 	c, err := Parse(b)
 	if err != nil || c.Kind != Request {
 		return err
-	}
-	if c.Rules&^allRules != 0 {
-		return fmt.Errorf("zkserver: command with rules %#x: written by a later version", c.Rules)
 	}
 	_, err = ParseIdentities(c.Identities)
 	return err

@@ -84,14 +84,13 @@ func FuzzCommand(f *testing.F) {
 	})
 }
 
-// TestCheckRejectsNewerAndMalformedCommands covers unknown kinds, unknown rules and invalid
-// encodings.
+// TestCheckRejectsNewerAndMalformedCommands covers unknown kinds and invalid encodings.
 func TestCheckRejectsNewerAndMalformedCommands(t *testing.T) {
 	good := Command{Kind: Request, Session: 2, Rules: tree.AllRules | ReconfigEnabled, Frame: []byte("xyz")}
-	later, garbled := good, good
-	later.Rules, garbled.Identities = tree.AllRules+1, []byte{9}
+	garbled := good
+	garbled.Identities = []byte{9}
 	for name, b := range map[string][]byte{
-		"empty": {}, "kind": append([]byte{byte(AttachSession) + 1}, make([]byte, 20)...), "rules": later.Append(nil), "identities": garbled.Append(nil),
+		"empty": {}, "kind": append([]byte{byte(AttachSession) + 1}, make([]byte, 20)...), "identities": garbled.Append(nil),
 	} {
 		if Check(b) == nil {
 			t.Errorf("%s: taken", name)

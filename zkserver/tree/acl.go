@@ -2,6 +2,7 @@ package tree
 
 import (
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -21,13 +22,13 @@ const (
 // ACLs. Children do not inherit the list.
 type ACL struct {
 	Perms  int32
-	Scheme string // world, auth, digest, ip or x509
+	Scheme string // world, auth, digest, ip, x509 or sasl
 	ID     string
 }
 
 // An ID is one identity of a client connection: {"ip", "192.0.2.1"}, {"digest", "user:hash"} after
-// password authentication, or {"x509", "CN=…"} with a client certificate. The scheme "super" has
-// every permission.
+// password authentication, {"sasl", "user"} after SASL authentication, or {"x509", "CN=…"} with a
+// client certificate. The scheme "super" has every permission.
 type ID struct{ Scheme, ID string }
 
 // maxACL is the maximum number of entries in a znode's ACL. Apache ZooKeeper has no such limit
@@ -54,7 +55,7 @@ func resolveACL(acl []ACL, txn *Txn) ([]ACL, error) {
 		switch {
 		case a.Scheme == "auth":
 			for _, id := range txn.Auth {
-				if id.Scheme == "digest" || id.Scheme == "x509" { // "auth" expands only to authenticated identities
+				if id.Scheme == "digest" || id.Scheme == "x509" || id.Scheme == "sasl" { // only authenticated identities
 					resolved = append(resolved, ACL{Perms: a.Perms, Scheme: id.Scheme, ID: id.ID})
 				}
 			}
@@ -106,8 +107,17 @@ func validID(rules Rules, scheme, id string) bool {
 		return ok
 	case "x509":
 		return rules&NoX509 == 0 && validName(id)
+	case "sasl":
+		return rules&SASL != 0 && validPrincipal(id)
 	}
 	return false
+}
+
+// validPrincipal reports whether id has no "@", or has the form "name@realm" or "name/host@realm".
+// It matches Apache ZooKeeper's KerberosName.
+func validPrincipal(id string) bool {
+	name, realm, ok := strings.Cut(id, "@")
+	return !ok || strings.Count(name, "/") <= 1 && !strings.ContainsAny(realm, "/@")
 }
 
 // validName reports whether id looks like an X.509 distinguished name: name=value pairs separated
@@ -157,6 +167,10 @@ func (a ACL) grantedTo(auth []ID) bool {
 				return true
 			}
 		}
+	case "sasl":
+		// As in Apache ZooKeeper, the user "super" matches every entry. This case needs no rule,
+		// because only transactions with the rule SASL have sasl identities.
+		return slices.Contains(auth, ID{"sasl", a.ID}) || slices.Contains(auth, ID{"sasl", "super"})
 	case "ip":
 		network, ok := parseNetwork(a.ID)
 		for _, id := range auth {

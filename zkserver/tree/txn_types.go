@@ -35,7 +35,9 @@ const (
 	NoX509                         // ACLs cannot name x509 identities
 	AnyQuotaData                   // quota znodes may hold anything
 	EnforceQuota                   // writes that exceed a hard quota fail
+	SASL                           // ACLs can name sasl identities
 
+	// AllRules holds the rules of the first log format, which lacks SASL.
 	AllRules = NoContainers | NoTTL | NoX509 | AnyQuotaData | EnforceQuota
 )
 

@@ -70,6 +70,10 @@ type Config struct {
 	EnforceAuth bool
 	AuthSchemes []string
 
+	// SASL is set by [Config.LoadSASL].
+	SASL SASL
+	sasl saslSettings
+
 	// SkipACL disables all ACL checks.
 	SkipACL bool
 

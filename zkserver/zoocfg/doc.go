@@ -25,7 +25,7 @@
 //     than the file specifies. Certificate revocation lists are an example.
 //   - Unknown keys produce a warning.
 //
-// The tables are in keys_supported.go and keys_ignored.go.
+// The tables are in keys_supported.go, sasl.go and keys_ignored.go.
 //
 // Parse does no I/O and never panics. Its memory use is proportional to the input.
 package zoocfg

@@ -61,7 +61,7 @@ func (k *key) matchesBehavior(value string) bool {
 // keys returns an index of all keys by name and alias.
 var keys = sync.OnceValue(func() map[string]*key {
 	all := make(map[string]*key)
-	for _, rows := range [][]key{supportedKeys, extensionKeys, ignoredKeys, ignoredQuorumKeys()} {
+	for _, rows := range [][]key{supportedKeys, saslKeys, extensionKeys, ignoredKeys, ignoredQuorumKeys()} {
 		for i := range rows {
 			for _, name := range append([]string{rows[i].name}, rows[i].aliases...) {
 				all[name] = &rows[i]
@@ -76,9 +76,8 @@ var prefixKeys = []key{
 	{name: "server.", repeatable: true, members: true, set: setNothing},
 	{name: "group.", repeatable: true, members: true, set: setNothing},
 	{name: "weight.", repeatable: true, members: true, set: setNothing},
-	{name: "authProvider.", repeatable: true, instead: "only the schemes world, auth, digest, ip and x509 are supported, and Java classes cannot be run here", equivalent: []string{
-		"org.apache.zookeeper.server.auth.DigestAuthenticationProvider", "org.apache.zookeeper.server.auth.IPAuthenticationProvider",
-		"org.apache.zookeeper.server.auth.X509AuthenticationProvider"}},
+	{name: "authProvider.", repeatable: true, set: setAuthProvider},
+	{name: "superUser.", repeatable: true, set: setNothing},
 }
 
 func setNothing(*Config, string) error { return nil }

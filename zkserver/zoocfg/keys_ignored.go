@@ -13,7 +13,7 @@ const (
 	noQueue        = "the server stops reading at 1,000 requests in flight per connection, or at 256 MiB in total"
 	noWatchManager = "watches are stored in one table that needs no background cleanup"
 	noCache        = "replies are not cached, because encoding them is just as fast"
-	noKerberos     = "SASL and Kerberos are not supported: clients get the same response as from a server that has them disabled"
+	noKerberos     = "Kerberos is not supported: SASL clients must use DIGEST-MD5"
 	noPassword     = "PEM files are read without a password: protect them with file permissions"
 	noClass        = "Java classes cannot be run here"
 	noObserver     = "observers replicate in the same way as other members"
@@ -114,14 +114,11 @@ var ignoredKeys = []key{
 	{name: "multiAddress.reachabilityCheckEnabled", instead: "only the first of several addresses is used"},
 
 	{name: "authProvider", instead: "a provider takes a number: authProvider.1=…"},
-	{name: "superUser", instead: noKerberos},
 	{name: "ssl.authProvider", instead: "client certificates become x509 identities", equivalent: []string{"x509"}},
 	{name: "ensembleAuthName", instead: "the ensemble authentication scheme is not supported"},
-	{name: "sessionRequireClientSASLAuth", rejected: true, equivalent: off, instead: "there is no SASL, so no client could connect: remove the line to allow all clients, or require client certificates with ssl.clientAuth=need"},
-	{name: "allowSaslFailedClients", instead: noKerberos},
 	{name: "jaasLoginRenew", instead: noKerberos},
-	{name: "requireClientAuthScheme", instead: noKerberos},
-	{name: "sasl.serverconfig", instead: noKerberos},
+	{name: "requireClientAuthScheme", instead: "Apache ZooKeeper ignores it, too: to require SASL, set sessionRequireClientSASLAuth=true"},
+	{name: "letAnySaslUserDoX", instead: "a sasl ACL entry matches only the user that it names, and the user super"},
 	{name: "kerberos.removeHostFromPrincipal", instead: noKerberos, equivalent: off},
 	{name: "kerberos.removeRealmFromPrincipal", instead: noKerberos, equivalent: off},
 	{name: "kerberos.canonicalizeHostNames", instead: noKerberos, equivalent: off},
@@ -140,9 +137,9 @@ var ignoredKeys = []key{
 	{name: "sslQuorumReloadCertFiles", instead: "files are read again when they change", equivalent: on},
 	{name: "client.certReload", instead: "files are read again when they change", equivalent: on},
 	{name: "fips-mode", instead: "use Go's setting GODEBUG=fips140=on instead", equivalent: off},
-	{name: "quorum.auth.enableSasl", rejected: true, equivalent: off, instead: "there is no SASL: " + noSASL + " or remove the line"},
-	{name: "quorum.auth.learnerRequireSasl", rejected: true, equivalent: off, instead: "there is no SASL: " + noSASL + " or remove the line"},
-	{name: "quorum.auth.serverRequireSasl", rejected: true, equivalent: off, instead: "there is no SASL: " + noSASL + " or remove the line"},
+	{name: "quorum.auth.enableSasl", rejected: true, equivalent: off, instead: "SASL is only for clients: " + noSASL + " or remove the line"},
+	{name: "quorum.auth.learnerRequireSasl", rejected: true, equivalent: off, instead: "SASL is only for clients: " + noSASL + " or remove the line"},
+	{name: "quorum.auth.serverRequireSasl", rejected: true, equivalent: off, instead: "SASL is only for clients: " + noSASL + " or remove the line"},
 	{name: "quorum.auth.kerberos.servicePrincipal", instead: noSASL},
 	{name: "quorum.auth.learner.saslLoginContext", aliases: []string{"quorum.auth.learner.loginContext"}, instead: noSASL},
 	{name: "quorum.auth.server.saslLoginContext", aliases: []string{"quorum.auth.server.loginContext"}, instead: noSASL},

@@ -72,7 +72,7 @@ func TestQuorumTLSKeys(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"ssl.quorum.crl=true":         "revocation lists are not checked",
-		"quorum.auth.enableSasl=true": "there is no SASL: members authenticate each other with certificates",
+		"quorum.auth.enableSasl=true": "SASL is only for clients: members authenticate each other with certificates",
 		"ssl.quorum.keyStore.type=x":  "must be PEM",
 	} {
 		if _, err := Parse("zoo.cfg", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {

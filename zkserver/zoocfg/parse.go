@@ -61,9 +61,11 @@ func (c *Config) Check(name string) error {
 	fail := func(format string, args ...any) error { return &Error{File: name, Text: fmt.Sprintf(format, args...)} }
 	switch {
 	case c.EnforceAuth && len(c.AuthSchemes) == 0:
-		return fail("enforce.auth.enabled is true, but enforce.auth.schemes is not set: add enforce.auth.schemes=digest, ip or x509")
+		return fail("enforce.auth.enabled is true, but enforce.auth.schemes is not set: add enforce.auth.schemes=digest, ip, sasl or x509")
 	case c.EnforceAuth && slices.ContainsFunc(c.AuthSchemes, unknownScheme):
-		return fail("enforce.auth.schemes is %s, must list only digest, ip and x509: there is no SASL, and Java classes cannot be run here", strings.Join(c.AuthSchemes, ","))
+		return fail("enforce.auth.schemes is %s, must list only digest, ip, sasl and x509: Java classes cannot be run here", strings.Join(c.AuthSchemes, ","))
+	case c.requiresSASL() && len(c.SASL.Passwords) == 0:
+		return fail("sessionRequireClientSASLAuth or enforce.auth.schemes requires SASL, but there are no users: %s", addJAASFile)
 	case c.DataDir == "":
 		return fail("dataDir is not set: add dataDir=/path/to/a/directory")
 	case c.ClientPort == 0 && c.SecureClientPort == 0:
@@ -89,7 +91,7 @@ func (c *Config) Check(name string) error {
 	return nil
 }
 
-func unknownScheme(s string) bool { return s != "digest" && s != "ip" && s != "x509" }
+func unknownScheme(s string) bool { return s != "digest" && s != "ip" && s != "sasl" && s != "x509" }
 
 // dropUnusable clears settings that cannot take effect, and adds a warning for each.
 func (c *Config) dropUnusable(name string) {
@@ -149,6 +151,9 @@ func (c *Config) set(file string, line int, name, value string) error {
 		return &Error{File: file, Line: line, Text: fmt.Sprintf("%s=%s cannot be honoured: %s", name, value, k.instead)}
 	default:
 		warn("has no effect: %s", k.instead)
+	}
+	if strings.HasPrefix(k.name, "superUser") {
+		c.sasl.setSuperUser(name, value)
 	}
 	if k.members {
 		return c.setMember(file, line, name, value)

@@ -67,6 +67,7 @@ func (s *settings) baseConfig() zkserver.Config {
 		NoTTL: !s.TTLNodes, EnforceQuotas: s.EnforceQuota, ReconfigEnabled: s.Reconfig, OneVoter: !s.Standalone,
 		SweepInterval: s.ContainerCheck, SweepPerMinute: s.ContainersPerMinute, UnusedContainers: s.NeverUsedContainer,
 		ReadOnlyMode: s.ReadOnly, LinearizableReads: s.Linearizable,
+		SASL:    zkserver.SASL(s.SASL),
 		Control: true, OwnProcess: true,
 	}
 	if s.EnforceAuth {

@@ -117,6 +117,9 @@ func (s *settings) check(c *cli.Context) error {
 	if s.ownData(c) && s.DataDir == "" {
 		s.DataDir = "-" // a placeholder that passes validation and is never used
 	}
+	if err := s.LoadSASL(s.from(), s.jvmProperties(), os.ReadFile); err != nil {
+		return configError(err)
+	}
 	if err := s.Check(s.from()); err != nil {
 		return configError(err)
 	}

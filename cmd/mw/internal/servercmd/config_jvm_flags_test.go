@@ -1,0 +1,60 @@
+package servercmd
+
+import (
+	"os"
+	"strings"
+	"testing"
+)
+
+const jaasFlag = "-Djava.security.auth.login.config="
+
+// inConfigDir changes to a directory with a zoo.cfg, a JAAS file and the given file.
+func inConfigDir(t *testing.T, name, text string) {
+	t.Chdir(t.TempDir())
+	for _, variable := range jvmVariables {
+		t.Setenv(variable, "")
+	}
+	for name, text := range map[string]string{
+		"zoo.cfg":   "dataDir=data\nclientPort=2181\nclientPortAddress=127.0.0.1\nadmin.enableServer=false",
+		"jaas.conf": `Server { DigestLoginModule required user_ann="secret"; };`,
+		name:        text,
+	} {
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestJAASFileIsFoundInJVMFlags(t *testing.T) {
+	for _, tt := range []struct{ variable, value, script, text string }{
+		{"JVMFLAGS", "-Xmx1g " + jaasFlag + "jaas.conf", "java.env", "SERVER_JVMFLAGS=" + jaasFlag + "overridden"},
+		{"KAFKA_OPTS", jaasFlag + "jaas.conf", "java.env", "not a script ("},
+		{"SERVER_JVMFLAGS", jaasFlag + "jaas.conf", "java.env", `SERVER_JVMFLAGS="$SERVER_JVMFLAGS -Xmx1g"`},
+		{"JVMFLAGS", "", "java.env", "\ufeffexport JVMFLAGS=\"-Dh=$(hostname) \\\r\n " + jaasFlag + "${ZOOCFGDIR}/jaas.conf\"\r\n"},
+		{"JVMFLAGS", "", "zookeeper-env.sh", "F=\nJVMFLAGS=" + jaasFlag + "${F:-jaas.conf}\nJVMFLAGS+=' -ea'\nexport JVMFLAGS"},
+		{"JVMFLAGS", "", "environment", "JAVA_OPTS='" + jaasFlag + "jaas.conf'\n#JAVA_OPTS=\nA=(1)\nB=<(ls)"},
+	} {
+		inConfigDir(t, tt.script, tt.text)
+		t.Setenv(tt.variable, tt.value)
+		if cfg, err := configure(t, "--config", "zoo.cfg"); err != nil || cfg.SASL.Passwords["ann"] != "secret" {
+			t.Errorf("%q: got %v, %v", tt, cfg.SASL, err)
+		}
+		if cfg, err := configure(t, "--data", "data"); err != nil || cfg.SASL.Passwords != nil {
+			t.Errorf("%q without a zoo.cfg: got %v, %v", tt, cfg.SASL, err)
+		}
+	}
+}
+
+func TestJVMFlagsThatNeedAShellAreReported(t *testing.T) {
+	for text, want := range map[string]string{
+		"if true; then JVMFLAGS=" + jaasFlag + "jaas.conf; fi": "line 1 is not a plain assignment",
+		"\n. ./other.env":                          "line 2 is not a plain assignment",
+		"JVMFLAGS=" + jaasFlag + "`pwd`/jaas.conf": "does not run the command",
+	} {
+		inConfigDir(t, "java.env", text)
+		s := settings{name: "zoo.cfg"}
+		if got := s.jvmProperties(); len(got) > 0 || len(s.Warnings) != 1 || !strings.Contains(s.Warnings[0].Text, want) {
+			t.Errorf("%q: got %v with warnings %v, want %q", text, got, s.Warnings, want)
+		}
+	}
+}

@@ -1,0 +1,189 @@
+package zoocfg
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/mwqueue/mw/internal/syntax/jaas"
+)
+
+// SASL configures SASL authentication of clients.
+type SASL struct {
+	Passwords   map[string]string // by user name; empty if SASL is off
+	SuperUsers  []string
+	AllowFailed bool // keep a connection open after its authentication has failed
+}
+
+// saslSettings holds the keys from which LoadSASL builds Config.SASL.
+type saslSettings struct {
+	file, section, superPassword    string
+	provider, required, allowFailed bool
+	superUsers                      map[string]string // by key: "superUser" or "superUser.SUFFIX"
+}
+
+const (
+	jaasKey          = "java.security.auth.login.config"
+	superPasswordKey = "SASLAuthenticationProvider.superPassword"
+	addJAASFile      = "add " + jaasKey + "=/path/to/jaas.conf"
+	jvmFlags         = "JVM flags" // the source of system properties in errors and warnings
+)
+
+var saslKeys = []key{
+	{name: jaasKey, set: text(func(c *Config) *string { return &c.sasl.file })},
+	{name: "sasl.serverconfig", set: text(func(c *Config) *string { return &c.sasl.section })},
+	{name: superPasswordKey, set: text(func(c *Config) *string { return &c.sasl.superPassword })},
+	{name: "superUser", set: setNothing},
+	{name: "allowSaslFailedClients", set: func(c *Config, v string) error {
+		c.sasl.allowFailed = strings.EqualFold(v, "true") // like Java's Boolean.getBoolean
+		return nil
+	}},
+	{name: "sessionRequireClientSASLAuth", set: func(c *Config, v string) (err error) {
+		if c.sasl.required, err = parseBool(v); err != nil && !slices.Contains(off, v) {
+			return errors.New("must be true or false") // falling back to the default would admit all clients
+		}
+		return nil
+	}},
+}
+
+func setAuthProvider(c *Config, class string) error {
+	switch strings.TrimPrefix(class, "org.apache.zookeeper.server.auth.") {
+	case "SASLAuthenticationProvider":
+		c.sasl.provider = true
+	case "", "DigestAuthenticationProvider", "IPAuthenticationProvider", "X509AuthenticationProvider":
+	default:
+		return adjustedValue("has no effect: only the schemes world, auth, digest, ip, sasl and x509 are supported, and " + noClass)
+	}
+	return nil
+}
+
+func (s *saslSettings) setSuperUser(key, user string) {
+	if s.superUsers == nil {
+		s.superUsers = map[string]string{}
+	}
+	s.superUsers[strings.TrimPrefix(key, "zookeeper.")] = user
+}
+
+func (c *Config) requiresSASL() bool {
+	return c.sasl.required || c.EnforceAuth && slices.Contains(c.AuthSchemes, "sasl")
+}
+
+// errNoUsers marks a JAAS file that is unreadable or is not meant for a server.
+var errNoUsers = errors.New("provides no users")
+
+// LoadSASL reads the JAAS file with readFile and sets c.SASL. Call it after all keys are set, and
+// before [Config.Check]. The properties are the JVM's system properties. As in Apache ZooKeeper,
+// keys that are already set override them.
+//
+// The JAAS file may be left over from Apache ZooKeeper, or belong to another program. An unusable
+// file is therefore an error only if the configuration asks for SASL, and a warning otherwise.
+func (c *Config) LoadSASL(name string, properties map[string]string, readFile func(string) ([]byte, error)) error {
+	explicit := c.Given(jaasKey) && c.seen[jaasKey] == 0 // by Set
+	if !c.Given(jaasKey) {
+		c.sasl.file = properties[jaasKey]
+	}
+	if err := c.setProperties(properties); err != nil {
+		return err
+	}
+	if c.sasl.required {
+		c.EnforceAuth, c.AuthSchemes = true, []string{"sasl"}
+	}
+	if c.sasl.file == "" {
+		if s := c.sasl; s.provider || s.allowFailed || len(s.superUsers) > 0 || s.section != "" || s.superPassword != "" {
+			c.Warnings = append(c.Warnings, Warning{File: name, Key: "SASL", Text: "is off, so its settings have no effect: " + addJAASFile})
+		}
+		return nil
+	}
+	passwords, err := c.sasl.readPasswords(properties, readFile)
+	if err != nil {
+		problem := fmt.Sprintf("the JAAS file %s %v", c.sasl.file, err)
+		if explicit || c.requiresSASL() || c.sasl.provider && !errors.Is(err, errNoUsers) {
+			return &Error{File: name, Text: problem}
+		}
+		c.Warnings = append(c.Warnings, Warning{File: name, Key: "SASL", Text: "is off, because " + problem})
+		return nil
+	}
+	c.SASL = SASL{Passwords: passwords, SuperUsers: slices.Sorted(maps.Values(c.sasl.superUsers)), AllowFailed: c.sasl.allowFailed}
+	return nil
+}
+
+// setProperties applies the system properties that configure SASL, if there is a JAAS file. It
+// warns about other properties that would take effect as keys.
+func (c *Config) setProperties(properties map[string]string) error {
+	for _, property := range slices.Sorted(maps.Keys(properties)) {
+		name, prefixed := strings.CutPrefix(property, "zookeeper.")
+		k, known := findKey(name)
+		_, superUserGiven := c.sasl.superUsers[name]
+		switch {
+		case !known, c.Given(k.name), superUserGiven, name == jaasKey:
+		case prefixed && configuresSASL(name) && c.sasl.file != "":
+			if err := c.Set(jvmFlags, property, properties[property]); err != nil {
+				return err
+			}
+		case k.set != nil:
+			c.Warnings = append(c.Warnings, Warning{File: jvmFlags, Key: property, Text: "has no effect: set it in zoo.cfg"})
+		case k.rejected && !k.matchesBehavior(properties[property]):
+			c.Warnings = append(c.Warnings, Warning{File: jvmFlags, Key: property, Text: "has no effect: " + k.instead})
+		}
+	}
+	return nil
+}
+
+func configuresSASL(name string) bool {
+	prefixes := []string{"authProvider.", "superUser.", "enforce.auth.", "kerberos.", "requireClientAuthScheme", "letAnySaslUserDoX"}
+	return slices.ContainsFunc(saslKeys, func(k key) bool { return k.name == name }) ||
+		slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+}
+
+// readPasswords returns the users in the server's section of the JAAS file. Like Apache ZooKeeper,
+// it accepts them from any login module. An error's text continues a sentence about the file.
+func (s *saslSettings) readPasswords(properties map[string]string, readFile func(string) ([]byte, error)) (map[string]string, error) {
+	text, err := readFile(jaasPath(s.file, properties))
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errNoUsers, err)
+	}
+	sections, err := jaas.Parse(string(text))
+	if err != nil {
+		return nil, fmt.Errorf("is invalid: %w", err)
+	}
+	section := cmp.Or(s.section, "Server")
+	passwords := map[string]string{}
+	for _, module := range sections[section] {
+		if strings.HasSuffix(module.Class, "Krb5LoginModule") {
+			return nil, fmt.Errorf("uses Kerberos in section %s, and mw does not support Kerberos: "+
+				"use DigestLoginModule, or turn SASL off with --set %s=", section, jaasKey)
+		}
+		for option, value := range module.Options {
+			if user, ok := strings.CutPrefix(option, "user_"); ok {
+				if passwords[user], err = jaas.Expand(value, properties); err != nil {
+					return nil, fmt.Errorf("has an invalid password for %q: %w", user, err)
+				}
+			}
+		}
+	}
+	if len(passwords) == 0 {
+		return nil, fmt.Errorf(`%w: add user_NAME="PASSWORD" to section %s, or select another section with sasl.serverconfig`,
+			errNoUsers, section)
+	}
+	if _, ok := passwords["super"]; ok && s.superPassword != "" {
+		passwords["super"] = s.superPassword
+	}
+	return passwords, nil
+}
+
+// jaasPath converts the location of a JAAS file to a path. Java accepts a leading "=", references
+// to system properties, and a file URL.
+func jaasPath(location string, properties map[string]string) string {
+	location = strings.TrimPrefix(location, "=")
+	if expanded, err := jaas.Expand(location, properties); err == nil {
+		location = expanded
+	}
+	if u, err := url.Parse(location); err == nil && u.Scheme == "file" {
+		return cmp.Or(u.Path, u.Opaque)
+	}
+	return location
+}
