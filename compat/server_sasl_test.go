@@ -2,7 +2,6 @@ package compat_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -46,13 +45,13 @@ func TestLongSASLDuringRollingUpgrade(t *testing.T) {
 	for _, m := range c.Members() {
 		onEveryMember("a rejected sasl ACL", func(ctx context.Context, zk *client.Client) bool {
 			_, err := zk.Create(ctx, "/early", nil, 0, acl)
-			return errors.Is(err, wire.InvalidACL)
+			return client.CodeOf(err) == wire.InvalidACL
 		})
 		stop(t, m)
 		check(t, m.Start())
 		onEveryMember("a tree without the rejected znode", func(ctx context.Context, zk *client.Client) bool {
 			_, err := zk.Exists(ctx, "/early", false)
-			return errors.Is(err, wire.NoNode)
+			return client.CodeOf(err) == wire.NoNode
 		})
 	}
 	onEveryMember("a write by a SASL user", func(ctx context.Context, zk *client.Client) bool {

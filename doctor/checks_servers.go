@@ -112,7 +112,7 @@ func findNoQueue(f *Facts) (found []Finding, known bool) {
 	case errors.Is(err, coordinator.ErrNoAuth):
 		found = append(found, Finding{Text: "the servers do not let this machine read the queue", Do: "use an access file from this cluster's authority; mw access issue creates one"})
 	case errors.Is(err, coordinator.ErrNoServer):
-		found = append(found, Finding{Text: "the servers are running, but do not give this machine a session: " + rootCause(err).Error(), Do: "check their logs, and whether the connection limit maxClientCnxns is reached"})
+		found = append(found, Finding{Text: "the servers are running, but do not give this machine a session: " + rootCause(err).Error(), Do: "check their logs, and whether they require SASL or have reached the connection limit maxClientCnxns"})
 	case err != nil:
 		found = append(found, Finding{Text: "the queue could not be read: " + rootCause(err).Error(), Do: "run mw doctor again"})
 	}

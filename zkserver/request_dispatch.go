@@ -139,6 +139,7 @@ func (c *conn) dispatch(ctx context.Context, frame []byte) (more bool, err error
 		c.lastActive.Store(int64(c.srv.clock()))
 	}
 	if o.kind != isAuth && o.kind != isSASL && !c.hasRequiredAuth() {
+		c.log.Warn().Strs("schemes", c.srv.cfg.EnforceAuth).Msg("client lacks the required authentication, connection closed")
 		o = authRequired
 	} else if c.readOnly.Load() {
 		o = o.whenReadOnly(c)

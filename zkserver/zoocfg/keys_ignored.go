@@ -117,7 +117,7 @@ var ignoredKeys = []key{
 	{name: "ssl.authProvider", instead: "client certificates become x509 identities", equivalent: []string{"x509"}},
 	{name: "ensembleAuthName", instead: "the ensemble authentication scheme is not supported"},
 	{name: "jaasLoginRenew", instead: noKerberos},
-	{name: "requireClientAuthScheme", instead: "Apache ZooKeeper ignores it, too: to require SASL, set sessionRequireClientSASLAuth=true"},
+	{name: "requireClientAuthScheme", instead: "Apache ZooKeeper also ignores it: to require SASL, set sessionRequireClientSASLAuth=true"},
 	{name: "letAnySaslUserDoX", instead: "a sasl ACL entry matches only the user that it names, and the user super"},
 	{name: "kerberos.removeHostFromPrincipal", instead: noKerberos, equivalent: off},
 	{name: "kerberos.removeRealmFromPrincipal", instead: noKerberos, equivalent: off},

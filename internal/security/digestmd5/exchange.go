@@ -45,7 +45,7 @@ func (e *Exchange) Step(token []byte) (reply []byte, user string, err error) {
 	return fmt.Appendf(nil, `realm="%s",nonce="%s",charset=utf-8,algorithm=md5-sess`, e.Realm, e.Nonce), "", nil
 }
 
-// verify checks the client's response. The reply proves that the server has the password, too.
+// verify checks the client's response. The reply proves that the server also has the password.
 func (e *Exchange) verify(token []byte) (reply []byte, user string, err error) {
 	if len(token) > maxResponse {
 		return nil, "", fmt.Errorf("the response exceeds %d bytes", maxResponse)
