@@ -8,6 +8,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"golang.org/x/sys/unix"
 )
 
 // The installing mutex serializes apt-get calls within this process. The updated variable ensures
@@ -41,12 +43,15 @@ func Install(t testing.TB, file string, packages ...string) {
 	t.Helper()
 	installing.Lock()
 	defer installing.Unlock()
-	if exists(file) {
+	if isSettled(file) {
 		return
 	}
 	defer lockInstalling(t)()
 	if exists(file) {
 		return // another process installed the packages while this process waited for the lock
+	}
+	if err := os.WriteFile(installLock(), []byte(file), 0o600); err != nil {
+		t.Fatalf("reference: %v", err)
 	}
 	defer denyServices(t)()
 	updated.Do(func() { apt(t, "update") })
@@ -54,6 +59,23 @@ func Install(t testing.TB, file string, packages ...string) {
 	if !exists(file) {
 		t.Fatalf("reference: install %s: still no %s", strings.Join(packages, " "), file)
 	}
+}
+
+// installLock returns the path of the lock file. Its modification time is the start of the latest install.
+func installLock() string { return filepath.Join(os.TempDir(), "mw-interop-install.lock") }
+
+// isSettled reports whether a file exists and is older than the latest install. A newer file may not be usable
+// yet, because dpkg unpacks a package before it has unpacked and configured the package's dependencies.
+func isSettled(pattern string) bool {
+	var file, lock unix.Stat_t
+	found, _ := filepath.Glob(pattern)
+	if len(found) == 0 || unix.Lstat(found[0], &file) != nil {
+		return false
+	}
+	if unix.Access(installLock(), unix.W_OK) != nil { // This user has not started any install.
+		return true
+	}
+	return unix.Stat(installLock(), &lock) == nil && file.Ctim.Nano() < lock.Mtim.Nano()
 }
 
 func exists(pattern string) bool {
@@ -85,7 +107,7 @@ func denyServices(t testing.TB) (allow func()) {
 // needed because "apt-get update" fails instead of waiting for apt's own lock.
 func lockInstalling(t testing.TB) (unlock func()) {
 	t.Helper()
-	f, err := os.OpenFile(filepath.Join(os.TempDir(), "mw-interop-install.lock"), os.O_CREATE|os.O_RDWR, 0o600)
+	f, err := os.OpenFile(installLock(), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		t.Fatalf("reference: %v", err)
 	}
