@@ -40,7 +40,7 @@ func newAPICluster(t *testing.T) *apiCluster {
 		t.Cleanup(stop)
 		return stop
 	}
-	queue := orPanic(local.Open(local.Config{Dir: t.TempDir(), Store: t.TempDir()}))
+	queue := orPanic(local.Open(local.Config{Dir: t.TempDir(), Store: t.TempDir(), SessionTimeout: time.Minute}))
 	start(queue.Run)
 	c := &apiCluster{T: t, servers: queue.Coordinator(), tokens: auth.Store{Sessions: coordinator.NewClient(queue.Coordinator())}}
 	t.Cleanup(func() { c.tokens.Sessions.Close() })

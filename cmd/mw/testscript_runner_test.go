@@ -40,6 +40,9 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == "worker" {
 		limitDrain()
 	}
+	if len(os.Args) > 1 && os.Args[1] == "dev" && os.Getenv("MW_SESSION_TIMEOUT") == "" {
+		os.Setenv("MW_SESSION_TIMEOUT", "40s") // With the default, a stall of a few seconds interrupts all tasks.
+	}
 	testscript.Main(m, map[string]func(){"mw": mw, "container": container, "children": startChildren, "receiver": receiveWebhooks})
 }
 

@@ -21,7 +21,7 @@ import (
 // flag is true.
 func startQueue(t *testing.T) (ctx context.Context, q ops.Queue, broken *atomic.Bool) {
 	broken = new(atomic.Bool)
-	cluster := must(local.Open(local.Config{Dir: t.TempDir(), Workers: 1, Handlers: map[string]worker.Handler{
+	cluster := must(local.Open(local.Config{Dir: t.TempDir(), Workers: 1, SessionTimeout: time.Minute, Handlers: map[string]worker.Handler{
 		"work": func(context.Context, worker.Task) ([]byte, error) {
 			if broken.Load() {
 				return nil, errors.New("broken")

@@ -38,7 +38,7 @@ const pendingBudget, largePendingBudget = 11, 7
 
 func testDescribeRequests(t *testing.T, workers, tasks int) {
 	ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
-	cluster := must(local.Open(local.Config{Dir: t.TempDir(), Workers: 1, Slots: 4, Handlers: map[string]worker.Handler{
+	cluster := must(local.Open(local.Config{Dir: t.TempDir(), Workers: 1, Slots: 4, SessionTimeout: time.Minute, Handlers: map[string]worker.Handler{
 		"succeed": func(context.Context, worker.Task) ([]byte, error) { return nil, nil },
 		"fail":    func(context.Context, worker.Task) ([]byte, error) { return nil, errors.New("broken") },
 		"block":   func(context.Context, worker.Task) ([]byte, error) { <-ctx.Done(); return nil, nil },

@@ -34,7 +34,7 @@ var useSecret = task.Spec{Handler: "use", Secrets: map[string]string{"DB": "db"}
 func startSecretsQueue(t *testing.T) *secretsQueue {
 	q := &secretsQueue{t: t, values: make(chan string, 100)}
 	var failed sync.Map
-	cluster := must(local.Open(local.Config{Dir: t.TempDir(), Handlers: map[string]worker.Handler{
+	cluster := must(local.Open(local.Config{Dir: t.TempDir(), SessionTimeout: time.Minute, Handlers: map[string]worker.Handler{
 		"use": func(ctx context.Context, t worker.Task) ([]byte, error) {
 			value := t.Secrets["DB"]
 			q.values <- value

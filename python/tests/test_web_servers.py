@@ -54,5 +54,10 @@ def test_each_request_receives_its_own_result(name, cluster, tmp_path):
         assert results == [str(user)] * 2
         return pid
 
+    def both_processes_have_served():
+        pids.update(users.map(visit, range(24)))  # One process may accept a whole round.
+        return len(pids) == 2
+
+    pids = set()
     with serve(SERVERS[name], tmp_path) as port, ThreadPoolExecutor(8) as users:
-        eventually(lambda: len(set(users.map(visit, range(24)))) == 2)
+        eventually(both_processes_have_served)

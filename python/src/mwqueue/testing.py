@@ -78,6 +78,7 @@ class DevCluster(_Process):
         super().__init__()
         env = {name: value for name, value in os.environ.items() if not name.startswith("MW_")}
         env |= {"MW_DATA": str(self.directory), "XDG_CONFIG_HOME": str(self.directory)}
+        env["MW_SESSION_TIMEOUT"] = "40s"  # A stall of a busy test machine must not interrupt tasks.
         login_file = self.directory / "dev-login.json"
         self._start(command, env, login_file.exists)
         login = json.loads(login_file.read_text())

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -112,6 +113,10 @@ func devConfig(c *cli.Context) (local.Config, error) {
 		if n := c.Int(name); n < 1 {
 			return cfg, cmdline.Usagef(c, "--%s is %d, must be at least 1", name, n)
 		}
+	}
+	// Only a longer timeout applies. It keeps tasks running on a machine that stalls.
+	if timeout, err := cmdline.GlobalDuration(c, "session-timeout", 0); err == nil && timeout > 5*time.Second {
+		cfg.SessionTimeout = min(timeout, time.Minute) // the server's maximum
 	}
 	err := daemon.CheckListen(c, cfg.Listen, "anyone who connects can run commands on this machine")
 	if err != nil {
