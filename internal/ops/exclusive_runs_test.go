@@ -39,8 +39,8 @@ func TestRunWithParamsKeepsItsSeals(t *testing.T) {
 	run := must(q.RunSchedule(q.ann, "s", map[string]string{"day": "2"}))
 	must(q.Wait(q.direct, run))
 	n, _ := run.ID.Seq()
+	q.expect("the step and the hook", ops.Ref{ID: (n + 2).TaskID()}, "private-value", "private-value")
 	for what, id := range map[string]task.ID{"the step": (n + 1).TaskID(), "the hook": (n + 2).TaskID()} {
-		q.expect(what, ops.Ref{ID: id}, "private-value")
 		if day := must(q.Specs(q.direct, []task.ID{id}))[0].Spec.Env["day"]; day != "2" {
 			t.Errorf("%s has the day %q, want 2", what, day)
 		}
