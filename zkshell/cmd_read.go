@@ -153,6 +153,10 @@ func removeWatches(ctx context.Context, inv *invocation) error {
 		kind = wire.WatchChildren
 	case inv.has("d"):
 		kind = wire.WatchData
+	case inv.has("p"):
+		kind = 4 // WatcherType.Persistent
+	case inv.has("r"):
+		kind = 5 // WatcherType.PersistentRecursive
 	}
 	ours := inv.c.Watching(path, kind)
 	err := inv.request(ctx, path, func(ctx context.Context) error { return inv.c.RemoveWatches(ctx, path, kind) })

@@ -51,7 +51,7 @@ var commands = []command{
 	{name: "reconfig", usage: "[-s] [-v version] [[-file path] | [-members serverID=host:port1:port2;port3[,...]*]] | [-add serverId=host:port1:port2;port3[,...]]* [-remove serverId[,...]*]",
 		run: reconfig, opts: flags(flag("s", "stats"), value("v", ""), value("file", ""), value("members", ""), value("add", ""), value("remove", ""))},
 	{name: "removewatches", usage: "path [-c|-d|-a] [-l]", minArgs: 2, run: removeWatches,
-		opts: flags(flag("c", ""), flag("d", ""), flag("a", ""), flag("l", ""))},
+		opts: flags(flag("c", ""), flag("d", ""), flag("p", ""), flag("r", ""), flag("a", ""), flag("l", ""))},
 	{name: "set", usage: "[-s] [-v version] path data", minArgs: 3, run: set, opts: flags(flag("s", "stats"), value("v", "version"))},
 	{name: "setAcl", usage: "[-s] [-v version] [-R] path acl", minArgs: 3, run: setACL,
 		opts: flags(flag("s", "stats"), value("v", "version"), flag("R", "recursive"))},

@@ -28,6 +28,7 @@
 //   - "Created …" is printed to stdout, like every other result.
 //   - Without a terminal there is no banner, and connection events go to stderr. Stdout contains
 //     only results and watch events.
+//   - removewatches accepts -p (persistent) and -r (recursive), as in zkCli.sh 3.9.
 //   - addauth waits for the server's reply.
 //   - The session is closed when the shell exits, instead of being left to expire.
 //

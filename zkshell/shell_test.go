@@ -107,6 +107,18 @@ ip: 127.0.0.1
 	}
 }
 
+func TestRemovePersistentWatchesByType(t *testing.T) {
+	got, _ := run(t, zktest.NewServer(t).Addr(), `addWatch -m PERSISTENT /a
+addWatch -m PERSISTENT_RECURSIVE /a
+removewatches -p /a
+removewatches -r /a
+create /a
+`)
+	if strings.Count(got, "PersistentWatchRemoved") != 2 || strings.Contains(got, "NodeCreated") {
+		t.Errorf("want two removals and no other event, got\n%s", got)
+	}
+}
+
 func TestHistoryAndRedo(t *testing.T) {
 	s := zktest.NewServer(t)
 	got, _ := run(t, s.Addr(), `create -s /a-

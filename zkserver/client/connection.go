@@ -261,7 +261,11 @@ func (cn *connection) receive(frame []byte) error {
 	if d.Err() != nil {
 		return fmt.Errorf("decode reply header: %w", d.Err())
 	}
-	cn.c.observeZxid(h.Zxid)
+	// One write can cause several events. If an event's zxid counted as seen, a disconnect between
+	// those events would lose the remaining ones.
+	if h.Xid != wire.XidWatch {
+		cn.c.observeZxid(h.Zxid)
+	}
 	switch h.Xid {
 	case wire.XidPing, wire.XidSetWatches:
 		return nil

@@ -16,6 +16,12 @@ func newWatches() watches {
 	}
 }
 
+// The watcher types that ZooKeeper 3.9 adds to those in package wire.
+const (
+	watchPersistent = 4
+	watchRecursive  = 5
+)
+
 // A watchChange is the watch that a call adds or removes once the server has replied.
 type watchChange struct {
 	op   wire.Op // 0 if the call changes no watch
@@ -82,6 +88,10 @@ func (w *watches) has(path string, kind int32) bool {
 		return any(w.child)
 	case wire.WatchData:
 		return any(w.data, w.exist)
+	case watchPersistent:
+		return any(w.persistent)
+	case watchRecursive:
+		return any(w.recursive)
 	}
 	return any(w.child, w.data, w.exist, w.persistent, w.recursive)
 }
@@ -99,13 +109,18 @@ func (w *watches) remove(path string, kind int32) (removed []wire.EventType) {
 			removed = append(removed, event)
 		}
 	}
-	if kind != wire.WatchData {
+	if kind == wire.WatchChildren || kind == wire.WatchAny {
 		drop(wire.EventChildWatchRemoved, w.child)
 	}
-	if kind != wire.WatchChildren {
+	if kind == wire.WatchData || kind == wire.WatchAny {
 		drop(wire.EventDataWatchRemoved, w.data, w.exist)
 	}
-	if kind == wire.WatchAny {
+	switch kind {
+	case watchPersistent:
+		drop(wire.EventPersistentWatchRemoved, w.persistent)
+	case watchRecursive:
+		drop(wire.EventPersistentWatchRemoved, w.recursive)
+	case wire.WatchAny:
 		drop(wire.EventPersistentWatchRemoved, w.persistent, w.recursive)
 	}
 	return removed

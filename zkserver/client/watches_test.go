@@ -112,3 +112,26 @@ func FuzzReceive(f *testing.F) {
 		}
 	})
 }
+
+func TestRemovePersistentWatchesByType(t *testing.T) {
+	w := newWatches()
+	w.apply(watchChange{op: wire.OpGetData, path: "/a"}, wire.OK)
+	w.apply(watchChange{op: wire.OpAddWatch, path: "/a"}, wire.OK)
+	w.apply(watchChange{op: wire.OpAddWatch, path: "/a", kind: wire.AddPersistentRecursive}, wire.OK)
+	for _, kind := range []int32{watchPersistent, watchRecursive, wire.WatchData} {
+		if !w.has("/a", kind) || len(w.remove("/a", kind)) != 1 || w.has("/a", kind) {
+			t.Errorf("type %d was not removed on its own", kind)
+		}
+	}
+}
+
+func TestEventDoesNotAdvanceLastZxid(t *testing.T) {
+	c, err := New(Config{Servers: []string{"a:1"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	header, event := wire.ReplyHeader{Xid: wire.XidWatch, Zxid: 9}, wire.WatcherEvent{Type: wire.EventDeleted, Path: "/a"}
+	if err := newConnection(c, nil).receive(event.Append(header.Append(nil))); err != nil || c.zxid.Load() != 0 {
+		t.Errorf("last zxid %d, error %v; want 0 and no error", c.zxid.Load(), err)
+	}
+}
