@@ -221,6 +221,7 @@ func dumpTree(t *testing.T, addr string) string {
 	c := must(client.Dial(ctx, client.Config{Servers: []string{addr}}))(t)
 	defer c.Close()
 	check(t, c.AddAuth(ctx, "digest", []byte("ann:secret")))
+	check(t, c.AddAuth(ctx, "digest", []byte("super:secret")))
 	var lines strings.Builder
 	var dump func(path string)
 	dump = func(path string) {

@@ -26,7 +26,6 @@ import (
 // use. To keep lock times short, it sorts the data after releasing the locks.
 func (s *Server) Report(need operators.Need) operators.Report {
 	rep := operators.Report{
-		Version:  operators.Version,
 		Mode:     "standalone",
 		Serving:  s.serves() || s.reportsReadOnly(),
 		ReadOnly: s.reportsReadOnly(),

@@ -111,7 +111,7 @@ func TestInteropFourLetterWordsMatchApache(t *testing.T) {
 		t.Skip("make interop runs this")
 	}
 	reference.Need(t)
-	theirs := prepare(t, reference.Start(t).Addr())
+	theirs := prepare(t, reference.Start(t, reference.Version39).Addr())
 	ours := prepare(t, zktest.NewServer(t, allWords, func(cfg *zkserver.Config) { cfg.MaxSessionTimeout = 10 * time.Minute }).Addr())
 	for _, name := range []string{
 		"ruok", "isro", "srvr", "stat", "conf", "cons", "dump", "envi", "dirs", "wchs", "wchc", "wchp", "hash", "lead", "crst", "srst", "cons",

@@ -140,7 +140,7 @@ func TestConfAndDirsShowDataDirectory(t *testing.T) {
 	if got := word(t, s, "dirs"); !regexp.MustCompile(`^datadir_size: [1-9]\d+\nlogdir_size: [1-9]\d+\n$`).MatchString(got) {
 		t.Errorf("dirs = %q", got)
 	}
-	if got := word(t, s, "envi"); !strings.HasPrefix(got, "Environment:\nzookeeper.version=3.8.0-mw") {
+	if got := word(t, s, "envi"); !strings.HasPrefix(got, "Environment:\nzookeeper.version=3.9.4-mw") {
 		t.Errorf("envi = %q", got)
 	}
 }

@@ -47,10 +47,11 @@ func appendReply(b []byte, r *request, a *appliedWrite) []byte {
 // eventOverhead is the size of an event's frame without the path.
 const eventOverhead = 4 + 16 + 3*4
 
-// appendEvent appends the frame of a watch event.
-func appendEvent(b []byte, t wire.EventType, path string) []byte {
+// appendEvent appends the frame of a watch event. The zxid identifies the write that caused the
+// event. It is -1 for an event that the client missed while it was disconnected.
+func appendEvent(b []byte, t wire.EventType, path string, zxid int64) []byte {
 	b, start := wire.BeginFrame(b)
-	h := wire.ReplyHeader{Xid: wire.XidWatch, Zxid: -1}
+	h := wire.ReplyHeader{Xid: wire.XidWatch, Zxid: zxid}
 	e := wire.WatcherEvent{Type: t, State: wire.StateSyncConnected, Path: path}
 	return wire.EndFrame(e.Append(h.Append(b)), start)
 }
@@ -115,7 +116,7 @@ func (r *replica) notify(c *conn, ch tree.Change) {
 		r.socketsToClose = append(r.socketsToClose, c)
 		return
 	}
-	q.out = appendEvent(q.out, wire.EventType(ch.Kind), ch.Path)
+	q.out = appendEvent(q.out, wire.EventType(ch.Kind), ch.Path, r.zxid)
 	q.outEvents += size
 	c.sent++
 	c.countOutput()

@@ -1,5 +1,5 @@
 // Package zkserver is a coordination server that implements the client protocol of Apache ZooKeeper
-// 3.8. Existing ZooKeeper clients work with it unmodified.
+// 3.9. Existing ZooKeeper clients work with it unmodified.
 //
 //	s, err := zkserver.Open(zkserver.Config{Listen: "127.0.0.1:2181", Dir: "data"})
 //	if err != nil {
@@ -47,8 +47,10 @@
 //	conn_send.go                writing replies and events; slow clients
 //	request_dispatch.go         the opcode table
 //	request_read.go             read requests
+//	request_exists_acl.go       the permission check of exists
 //	request_watch_long_poll.go  watch and await requests
 //	request_sync.go             syncs and linearizable reads
+//	request_validate.go         rejecting truncated writes
 //	request_write.go            proposing writes
 //	state_machine.go            the replicated state machine and its snapshots
 //	state_lock.go               few acquisitions of the state's lock on an overloaded server

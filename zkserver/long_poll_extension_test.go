@@ -207,7 +207,11 @@ func TestAwaitChecksACLs(t *testing.T) {
 	q := wire.CreateRequest{Path: "/secret", Data: []byte("x"), ACL: []wire.ACL{{Perms: wire.PermAll, Scheme: "auth"}}}
 	owner.do(wire.OpCreate, &q, nil)
 	c.wantReply(xid, wire.NoAuth, nil)
-	c.wantReply(xid, wire.OK, nil)
+	c.wantReply(xid, wire.NoAuth, nil)
+
+	// Waiting would reveal when the znode changes.
+	xid = c.await(wire.AwaitData, "/secret", 1<<62, reads(read(wire.OpExists, "/secret")))
+	c.wantReply(xid, wire.NoAuth, nil)
 }
 
 // An await above the watch limit is answered immediately, so that the client retries instead of

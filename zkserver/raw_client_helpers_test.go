@@ -151,7 +151,7 @@ func (c *client) reply() reply {
 func (c *client) event() wire.WatcherEvent {
 	c.t.Helper()
 	r := c.reply()
-	if r.Xid != wire.XidWatch || r.Zxid != -1 || r.Err != wire.OK {
+	if r.Xid != wire.XidWatch || r.Err != wire.OK {
 		c.t.Fatalf("got %+v, want an event", r.ReplyHeader)
 	}
 	var e wire.WatcherEvent

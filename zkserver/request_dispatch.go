@@ -26,9 +26,6 @@ type op struct {
 	kind opKind
 	tag  string // the abbreviation shown by the four-letter word "cons"
 
-	// validateEarly rejects a malformed body before it is proposed, so that it consumes no zxid.
-	validateEarly bool
-
 	// barrier keeps the connection from proposing further writes until this write is answered. It
 	// is set for writes that are answered some time after they are applied, such as reconfig.
 	barrier bool
@@ -72,7 +69,7 @@ const (
 	noZxid                     // -1, for an unknown op
 )
 
-// ops describes every opcode of ZooKeeper 3.8, plus mw's two extensions, OpGetNewChildren and
+// ops describes every opcode of ZooKeeper 3.9, plus mw's two extensions, OpGetNewChildren and
 // OpAwait.
 var ops = map[wire.Op]*op{
 	wire.OpCreate:          {tag: "CREA", kind: isWrite},
@@ -85,7 +82,7 @@ var ops = map[wire.Op]*op{
 	wire.OpSetACL:          {tag: "SETA", kind: isWrite},
 	wire.OpCheck:           {tag: "CHEC", kind: isWrite},
 	wire.OpMulti:           {tag: "MULT", kind: isWrite},
-	wire.OpReconfig:        {tag: "RECO", kind: isWrite, validateEarly: true, barrier: true},
+	wire.OpReconfig:        {tag: "RECO", kind: isWrite, barrier: true},
 
 	wire.OpExists:               {tag: "EXIS", read: readExists, readsTree: true},
 	wire.OpGetData:              {tag: "GETD", read: readData, readsTree: true},
@@ -146,7 +143,7 @@ func (c *conn) dispatch(ctx context.Context, frame []byte) (more bool, err error
 	}
 	switch o.kind {
 	case isWrite:
-		if o.validateEarly && wire.Decode(d.Rest(), wire.NewRequest(h.Op)) != nil {
+		if !isComplete(h.Op, d.Rest()) {
 			return true, c.serve(h.Xid, undecodable, nil)
 		}
 		return true, c.submit(ctx, h.Xid, o, frame)

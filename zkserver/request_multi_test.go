@@ -24,9 +24,8 @@ func TestMultiAppliesAllOperations(t *testing.T) {
 	if got := out.Results[0].Reply.(*wire.CreateResponse).Path; got != "/m" {
 		t.Errorf("create made %q", got)
 	}
-	// Inside a multi, a "create2" operation gets the same reply as a "create" operation.
-	if got := out.Results[1].Reply.(*wire.CreateResponse).Path; got != "/m/s-0000000000" {
-		t.Errorf("create2 made %q", got)
+	if got := out.Results[1].Reply.(*wire.Create2Response); got.Path != "/m/s-0000000000" || got.Stat.Czxid != r.Zxid {
+		t.Errorf("create2 = %+v", got)
 	}
 	if got := out.Results[2].Reply.(*wire.StatResponse).Stat; got.Version != 1 || got.Mzxid != r.Zxid {
 		t.Errorf("setData = %+v", got)
@@ -42,7 +41,7 @@ func TestMultiDoesNothingWhenOneOperationFails(t *testing.T) {
 		{Op: wire.OpCreate, Request: &wire.CreateRequest{Path: "/m", ACL: openACL}},
 		{Op: wire.OpCheck, Request: &wire.CheckRequest{Path: "/m", Version: 4}},
 		{Op: wire.OpDelete, Request: &wire.DeleteRequest{Path: "/m", Version: -1}},
-		{Op: wire.OpCreate, Request: &wire.CreateRequest{Path: "/n", ACL: openACL, Flags: 77}},
+		{Op: wire.OpCreate, Request: &wire.CreateRequest{Path: "/n", ACL: openACL}},
 	}}
 	var out wire.MultiResponse
 	r := c.do(wire.OpMulti, &q, &out)
@@ -75,7 +74,8 @@ func TestCreatesInAMulti(t *testing.T) {
 		{"container op, other mode", wire.OpCreateContainer, wire.FlagSequential, wire.OK, wire.OK},
 		{"TTL op, other mode", wire.OpCreateTTL, wire.FlagSequential, wire.OK, wire.OK},
 		{"TTL mode, other op", wire.OpCreate, wire.FlagPersistentTTL, wire.MarshallingError, 0},
-		{"no such mode", wire.OpCreate, 77, wire.OK, wire.BadArguments},
+		{"no such mode", wire.OpCreate, 77, wire.MarshallingError, 0},
+		{"TTL op, no such mode", wire.OpCreateTTL, 77, wire.OK, wire.BadArguments},
 		{"container", wire.OpCreateContainer, wire.FlagContainer, wire.OK, wire.OK},
 		{"container again", wire.OpCreate, wire.FlagContainer, wire.OK, wire.NodeExists},
 		{"TTL", wire.OpCreateTTL, wire.FlagPersistentSequentialTTL, wire.OK, wire.OK},

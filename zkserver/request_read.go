@@ -145,9 +145,12 @@ func readExists(v *view, d *wire.Decoder, b []byte) ([]byte, wire.Code) {
 	if d.Err() != nil {
 		return b, wire.MarshallingError
 	}
-	stat, err := v.tree.Exists(q.Path)
+	stat, err := v.stat(q.Path)
 	if q.Path == wire.OwnOpsPath {
 		err = nil
+	}
+	if err == tree.ErrNoAuth {
+		return b, wire.NoAuth
 	}
 	if strings.IndexByte(q.Path, 0) >= 0 {
 		return b, wire.BadArguments // "exists" is the only read that validates its path

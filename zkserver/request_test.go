@@ -68,7 +68,7 @@ func TestErrorsHaveTheirCodesAndTakeAZxid(t *testing.T) {
 		{"set ACL of a missing znode", wire.OpSetACL, &wire.SetACLRequest{Path: "/q", ACL: openACL}, wire.NoNode},
 		{"check of another version", wire.OpCheck, &wire.CheckRequest{Path: "/p", Version: 1}, wire.BadVersion},
 		{"check that holds", wire.OpCheck, &wire.CheckRequest{Path: "/p", Version: 0}, wire.OK},
-		{"no body", wire.OpCreate, &wire.Empty{}, wire.MarshallingError},
+		{"multi without a body", wire.OpMulti, &wire.Empty{}, wire.MarshallingError},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -81,6 +81,16 @@ func TestErrorsHaveTheirCodesAndTakeAZxid(t *testing.T) {
 				t.Errorf("zxid = %#x, the last was %#x", r.Zxid, before)
 			}
 		})
+	}
+}
+
+func TestTruncatedWriteTakesNoZxid(t *testing.T) {
+	c := connect(t, zktest.NewServer(t))
+	before := c.ping().Zxid
+	for _, op := range []wire.Op{wire.OpCreate, wire.OpCreateTTL, wire.OpDelete, wire.OpSetData, wire.OpSetACL} {
+		if r := c.do(op, &wire.PathRequest{Path: "/a"}, nil); r.Err != wire.MarshallingError || r.Zxid != before {
+			t.Errorf("%v: %+v, want a marshalling error at zxid %d", op, r.ReplyHeader, before)
+		}
 	}
 }
 

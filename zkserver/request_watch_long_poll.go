@@ -70,7 +70,7 @@ func (v *view) setWatches(q *wire.SetWatches2Request, b []byte) ([]byte, wire.Co
 			ok = v.watch(k, path) && ok
 			return
 		}
-		b = appendEvent(b, missed, path)
+		b = appendEvent(b, missed, path, -1)
 		v.conn.sent++
 	}
 	lists := [][]string{q.Data, q.Exist, q.Child, q.Persistent, q.PersistentRecursive}
@@ -144,12 +144,21 @@ func addWatch(v *view, d *wire.Decoder, b []byte) ([]byte, wire.Code) {
 	return reply.Append(b), wire.OK
 }
 
+// The watcher types that ZooKeeper 3.9 adds to those in package wire.
+const (
+	watchPersistent = 4
+	watchRecursive  = 5
+)
+
 // watchKinds maps the watcher type in a removeWatches or checkWatches request to the kinds of watch
 // that it covers.
 var watchKinds = map[int32][]watch.Kind{
 	wire.WatchChildren: {watch.Child},
 	wire.WatchData:     {watch.Data},
 	wire.WatchAny:      {watch.Child, watch.Data, watch.Persistent, watch.PersistentRecursive},
+
+	watchPersistent: {watch.Persistent},
+	watchRecursive:  {watch.PersistentRecursive},
 }
 
 func checkWatches(v *view, d *wire.Decoder, b []byte) ([]byte, wire.Code) {
@@ -220,7 +229,9 @@ func (v *view) await(xid int32, body []byte, since time.Duration) error {
 	if !a.When.Valid() || a.Path == "" || !validAwaitReads(a.Reads) {
 		return v.reply(xid, badAwait, nil, since)
 	}
-	if a.Holds(v.pathState(a.Path)) || !v.addAwait(a) {
+	// The condition would reveal the stat of a znode that the client may not read.
+	_, err := v.stat(a.Path)
+	if err == tree.ErrNoAuth || a.Holds(v.pathState(a.Path)) || !v.addAwait(a) {
 		return v.readAll(xid, a.Reads, since)
 	}
 	return nil

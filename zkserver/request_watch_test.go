@@ -379,3 +379,29 @@ func TestRecursiveWatchEventsMatchApache(t *testing.T) {
 		}
 	}
 }
+
+func TestPersistentWatchOutlivesOneShotWatch(t *testing.T) {
+	s := zktest.NewServer(t)
+	writer := connect(t, s)
+	writer.create("/a", "", 0)
+	for mode, watcherType := range map[int32]int32{wire.AddPersistent: 4, wire.AddPersistentRecursive: 5} {
+		c := connect(t, s)
+		c.do(wire.OpAddWatch, &wire.AddWatchRequest{Path: "/a", Mode: mode}, nil)
+		c.exists("/a", true)
+		for range 3 {
+			want := wire.ReplyHeader{Xid: wire.XidWatch, Zxid: writer.set("/a", "").Mzxid}
+			if got := c.reply().ReplyHeader; got != want {
+				t.Errorf("mode %d: event %+v, want %+v", mode, got, want)
+			}
+		}
+		for _, step := range []struct {
+			watcherType int32
+			want        wire.Code
+		}{{wire.WatchData, wire.NoWatcher}, {watcherType, wire.OK}, {wire.WatchAny, wire.NoWatcher}} {
+			got := c.do(wire.OpRemoveWatches, &wire.RemoveWatchesRequest{Path: "/a", Type: step.watcherType}, nil).Err
+			if got != step.want {
+				t.Errorf("mode %d: remove type %d: %v, want %v", mode, step.watcherType, got, step.want)
+			}
+		}
+	}
+}

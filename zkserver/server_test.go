@@ -141,7 +141,7 @@ func TestFormat1DirectoryIsReadable(t *testing.T) {
 	}
 	c := connect(t, zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.Dir = dir }))
 	for path, want := range map[string]bool{
-		"/a": true, "/a/s-0000000000": true, "/a/s-0000000005": true, "/p": true,
+		"/a": true, "/a/s-0000000000": true, "/a/s-0000000005": true,
 		"/m": false, "/n": false, // created in multis that were rejected because they included a container
 		"/gone":                              false, // an ephemeral znode of a closed session
 		"/zookeeper/quota/a/zookeeper_stats": true,

@@ -75,7 +75,7 @@ func (p *pair) shrink(m *difftest.Mismatch) *difftest.Mismatch {
 // TestInteropDifferential checks that mw's server responds like Apache ZooKeeper. It spends most of
 // its time waiting, so several pairs of servers share the seeds.
 func TestInteropDifferential(t *testing.T) {
-	reference.Need(t)
+	reference.Interop(t)
 	for n := range *pairs {
 		t.Run(fmt.Sprint("pair", n), func(t *testing.T) {
 			t.Parallel()
@@ -102,7 +102,7 @@ func TestInteropDifferential(t *testing.T) {
 // parameter. The given lines are appended to Apache's zoo.cfg.
 func newPair(t *testing.T, ours string, lines ...string) *pair {
 	t.Helper()
-	r := reference.Start(t, lines...)
+	r := reference.Start(t, append(lines, reference.Version39)...)
 	return &pair{t: t, reference: difftest.Server{Addr: r.Addr()}, ours: difftest.Server{Addr: ours}, log: r.Log}
 }
 

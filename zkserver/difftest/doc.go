@@ -1,4 +1,4 @@
-// Package difftest implements differential testing against Apache ZooKeeper. It sends the same
+// Package difftest implements differential testing against Apache ZooKeeper 3.9. It sends the same
 // random requests to both servers and compares all their responses. This package is part of mw's
 // implementation and is not meant for users. Its exported names are kept for compatibility.
 //

@@ -24,6 +24,7 @@ var requestKinds = []struct {
 	{40, (*generator).pathOnly},
 	{30, (*generator).addWatch},
 	{30, (*generator).removeWatches},
+	{250, (*generator).mixedWatches},
 	{20, (*generator).setWatches},
 	{25, (*generator).auth},
 	{15, (*generator).quota},
@@ -156,7 +157,7 @@ func (g *generator) read() Request {
 }
 
 func (g *generator) pathOnly() Request {
-	op := pick(g, wire.OpGetACL, wire.OpGetACL, wire.OpSync, wire.OpGetEphemerals, wire.OpGetAllChildrenNumber, wire.OpDeleteContainer)
+	op := pick(g, wire.OpGetACL, wire.OpGetACL, wire.OpSync, wire.OpGetEphemerals, wire.OpGetAllChildrenNumber)
 	return g.request(op, &wire.PathRequest{Path: g.path()})
 }
 
@@ -169,6 +170,23 @@ func (g *generator) removeWatches() Request {
 	op := pick(g, wire.OpRemoveWatches, wire.OpCheckWatches)
 	kind := pick[int32](g, 1, 1, 2, 2, 3, 3, 3, 0, 9, 4, 5, -1)
 	return g.request(op, &wire.RemoveWatchesRequest{Path: g.path(), Type: kind})
+}
+
+// mixedWatches returns a request that sets, checks, removes or fires a watch of any mode. It uses only
+// two nested paths, so that a connection often has several modes on the same path.
+func (g *generator) mixedWatches() Request {
+	path := Root + pick(g, "/a", "/a", "/a", "/a/a")
+	switch k := g.rng.IntN(100); {
+	case k < 30:
+		return g.request(wire.OpAddWatch, &wire.AddWatchRequest{Path: path, Mode: g.rng.Int32N(2)})
+	case k < 55:
+		op := pick(g, wire.OpExists, wire.OpGetData, wire.OpGetChildren, wire.OpGetChildren2)
+		return g.request(op, &wire.PathWatchRequest{Path: path, Watch: true})
+	case k < 85:
+		op := pick(g, wire.OpRemoveWatches, wire.OpCheckWatches)
+		return g.request(op, &wire.RemoveWatchesRequest{Path: path, Type: 1 + g.rng.Int32N(5)})
+	}
+	return g.request(wire.OpSetData, &wire.SetDataRequest{Path: path, Version: -1})
 }
 
 func (g *generator) setWatches() Request {
@@ -278,7 +296,9 @@ func (g *generator) part() wire.MultiOp {
 	switch k := g.rng.IntN(100); {
 	case k < 40:
 		op, r := pick(g, wire.OpCreate, wire.OpCreate, wire.OpCreate2, wire.OpCreateContainer), g.createRecord()
-		sanitizeContainer(op, r)
+		if op == wire.OpCreateContainer { // see Differences
+			r.Flags = wire.FlagContainer
+		}
 		return wire.MultiOp{Op: op, Request: r}
 	case k < 46:
 		return wire.MultiOp{Op: wire.OpCreateTTL, Request: g.createTTLRecord()}

@@ -116,7 +116,7 @@ func (g *generator) batch() []Request {
 			continue
 		}
 		b = append(b, q)
-		if q.closesConn() || q.Op == wire.OpSetACL || leavesChanges(&q) { // see Differences
+		if q.closesConn() || q.Op == wire.OpSetACL { // see Differences
 			break
 		}
 	}

@@ -169,7 +169,8 @@ func (g *generator) grant() wire.ACL {
 	case k < 75:
 		i = id{"auth", pick(g, "", "", "x")}
 	case k < 85:
-		i = id{"ip", pick(g, "127.0.0.1", "127.0.0.0/8", "10.0.0.0/8", "10.1.2.3", "0.0.0.0/0", "127.0.0.1/32", "127.0.0.1/33", "127.0.0.1/-1", "127.0.0.1/", "127.0.0", "x", "", "1.2.3.4/5/6", "256.0.0.1")}
+		i = id{"ip", pick(g, "127.0.0.1", "127.0.0.0/8", "10.0.0.0/8", "10.1.2.3", "0.0.0.0/0", "127.0.0.1/32", "127.0.0.1/33", "127.0.0.1/-1", "127.0.0.1/", "127.0.0", "x", "", "1.2.3.4/5/6", "256.0.0.1",
+			"::1", "::/0", "2001:db8::/32", "::1/129", "1::2::3", "1:2:3:4:5:6:7:8", "1:2:3")}
 	case k < 95:
 		i = id{"digest", pick(g, "alice", "alice:x", "a:b:c", ":", "", "alice:", ":x")}
 	default:
@@ -185,7 +186,7 @@ func (g *generator) damage(q *Request) {
 	if len(q.Body) < 4 || containsCreateTTL(q) {
 		return
 	}
-	if bytes.Contains(q.Body, []byte("/zookeeper/quota/")) || q.Op == wire.OpReconfig {
+	if bytes.Contains(q.Body, []byte("/zookeeper/quota/")) || containsInMulti(q, wire.OpCreateContainer) {
 		return
 	}
 	if r, ok := wire.NewRequest(q.Op).(*wire.CreateRequest); ok && wire.Decode(q.Body, r) == nil {

@@ -25,7 +25,7 @@ var Differences = []Difference{
 		How:    "sanitizeTTL, containsCreateTTL",
 	},
 	{
-		Reason: "Apache ZooKeeper never answers a successful check outside a multi",
+		Reason: "mw answers a check outside a multi; Apache ZooKeeper returns Unimplemented and closes the connection",
 		How:    "generator: check only within a multi",
 	},
 	{
@@ -45,11 +45,11 @@ var Differences = []Difference{
 		How:    "answeredOutOfOrder",
 	},
 	{
-		Reason: "checkWatches considers the watches of all connections in Apache ZooKeeper, but only the caller's in mw",
-		How:    "normalizer.reply",
+		Reason: "Apache ZooKeeper 3.9.4 lets clients send deleteContainer, which bypasses ACLs",
+		How:    "generator.pathOnly",
 	},
 	{
-		Reason: "mw accepts IPv6 addresses in ACLs of scheme ip",
+		Reason: "mw accepts IPv6 addresses with a dotted IPv4 part in ACLs of scheme ip",
 		How:    "generator.grant",
 	},
 	{
@@ -65,8 +65,8 @@ var Differences = []Difference{
 		How:    "sanitizeContainer",
 	},
 	{
-		Reason: "a malformed reconfig consumes no zxid in Apache ZooKeeper",
-		How:    "generator.damage",
+		Reason: "in a multi, mw takes the mode of a createContainer from its flags, because existing logs were written under that rule",
+		How:    "generator.part, generator.damage",
 	},
 	{
 		Reason: "in a list of IDs or paths, mw reads a null string as empty and a count below -1 as -1; Apache ZooKeeper rejects the string and reads the count as 0",
@@ -77,8 +77,8 @@ var Differences = []Difference{
 		How:    "generator.batch ends with it",
 	},
 	{
-		Reason: "a multi with a TTL mode in a create without a TTL is rejected, but Apache ZooKeeper shows its effects to requests pipelined behind it",
-		How:    "generator.batch ends with it",
+		Reason: "mw lets every role of a task queue call exists on the queue's secrets",
+		How:    "generator: no such paths",
 	},
 	{
 		Reason: "mw counts a multi's earlier operations against a quota; Apache ZooKeeper checks each operation and each pipelined write against the committed tree, so both can exceed a hard limit",
@@ -109,7 +109,12 @@ func sanitizeContainer(op wire.Op, r *wire.CreateRequest) {
 // containsCreateTTL reports whether q is or may contain a createTTL. Corrupting such a request
 // could crash Apache ZooKeeper.
 func containsCreateTTL(q *Request) bool {
-	return q.Op == wire.OpCreateTTL || q.Op == wire.OpMulti && bytes.Contains(q.Body, []byte{0, 0, 0, byte(wire.OpCreateTTL)})
+	return q.Op == wire.OpCreateTTL || containsInMulti(q, wire.OpCreateTTL)
+}
+
+// containsInMulti reports whether q is a multi that may contain the given operation.
+func containsInMulti(q *Request, op wire.Op) bool {
+	return q.Op == wire.OpMulti && bytes.Contains(q.Body, []byte{0, 0, 0, byte(op)})
 }
 
 // takesNullPath reports whether Apache ZooKeeper accepts a null path for op.
@@ -127,17 +132,4 @@ func badLengths(op wire.Op) []uint32 {
 		return []uint32{0xffff_fffe, 0x7fff_ffff, 0}
 	}
 	return []uint32{0xffff_ffff, 0xffff_fffe, 0x7fff_ffff, 0}
-}
-
-// leavesChanges reports whether q is a multi that fails but leaves visible changes in Apache
-// ZooKeeper. Only the requests that are pipelined behind the multi see those changes.
-func leavesChanges(q *Request) bool {
-	var m wire.MultiRequest
-	if q.Op != wire.OpMulti || wire.Decode(q.Body, &m) != nil {
-		return false
-	}
-	return slices.ContainsFunc(m.Ops, func(o wire.MultiOp) bool {
-		r, ok := o.Request.(*wire.CreateRequest)
-		return ok && (r.Flags == wire.FlagPersistentTTL || r.Flags == wire.FlagPersistentSequentialTTL)
-	})
 }

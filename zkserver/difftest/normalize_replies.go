@@ -1,6 +1,7 @@
 package difftest
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
@@ -29,7 +30,7 @@ type Line struct {
 	Code   wire.Code // result code of the reply
 	Text   string
 
-	isEvent bool
+	eventZxid string // the normalized zxid of an event; "" for other lines
 }
 
 func (l Line) String() string { return fmt.Sprintf("client %d  %s", l.Client, l.Text) }
@@ -38,16 +39,12 @@ func (l Line) String() string { return fmt.Sprintf("client %d  %s", l.Client, l.
 func (a *normalizer) event(h wire.ReplyHeader, d *wire.Decoder) string {
 	var e wire.WatcherEvent
 	e.Decode(d)
-	return fmt.Sprintf("event %d state %d %q zxid %d code %d%s", e.Type, e.State, a.path(e.Path), h.Zxid, h.Err, a.trailer(d))
+	return fmt.Sprintf("event %d state %d %q zxid %s code %d%s", e.Type, e.State, a.path(e.Path), a.zxid(h.Zxid), h.Err, a.trailer(d))
 }
 
 // reply formats the reply to q.
 func (a *normalizer) reply(q *Request, h wire.ReplyHeader, d *wire.Decoder) string {
-	code := h.Err.String()
-	if q.Op == wire.OpCheckWatches && (h.Err == wire.OK || h.Err == wire.NoWatcher) { // see Differences
-		code = "watched or not"
-	}
-	text := fmt.Sprintf("xid %d %s zxid %s", h.Xid, code, a.zxid(h.Zxid))
+	text := fmt.Sprintf("xid %d %s zxid %s", h.Xid, h.Err, a.zxid(h.Zxid))
 	rec := wire.NewReply(q.Op)
 	if h.Err == wire.OK && rec != nil {
 		req := wire.NewRequest(q.Op)
@@ -56,6 +53,10 @@ func (a *normalizer) reply(q *Request, h wire.ReplyHeader, d *wire.Decoder) stri
 		rec.Decode(d)
 		if d.Err() != nil {
 			return fmt.Sprintf("%s, a body that does not decode: %x", text, body)
+		}
+		// Decoding drops some details, such as null strings and the codes in a multi's headers.
+		if !bytes.HasPrefix(body, rec.Append(nil)) {
+			text += ", not in canonical encoding"
 		}
 		text += a.record(req, rec)
 	}

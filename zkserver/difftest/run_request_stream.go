@@ -228,7 +228,7 @@ func (r *run) recordFrame(n int, q *Request, f []byte) bool {
 	h.Decode(&d)
 	if h.Xid == wire.XidWatch {
 		r.add(n, wire.OpNotification, h.Err, r.event(h, &d))
-		r.lines[len(r.lines)-1].isEvent = true
+		r.lines[len(r.lines)-1].eventZxid = r.zxid(h.Zxid)
 		return false
 	}
 	if r.closing[n] {
@@ -241,20 +241,24 @@ func (r *run) recordFrame(n int, q *Request, f []byte) bool {
 	return true
 }
 
-// sortEvents sorts the events that client n has just received. A closed session's ephemeral znodes
-// are deleted in one transaction, and Apache ZooKeeper reports them in hash table order.
+// sortEvents sorts the events that client n has just received, within each transaction. Apache
+// ZooKeeper reports the deletion of a closed session's ephemeral znodes in hash table order.
 func (r *run) sortEvents(n int) {
 	from := len(r.lines)
-	for from > 0 && r.lines[from-1].Client == n && r.lines[from-1].Step == r.step && r.lines[from-1].isEvent {
+	for from > 0 && r.lines[from-1].Client == n && r.lines[from-1].Step == r.step && r.lines[from-1].eventZxid != "" {
 		from--
 	}
-	slices.SortFunc(r.lines[from:], func(a, b Line) int { return cmp.Compare(a.Text, b.Text) })
+	for events := r.lines[from:]; len(events) > 0; {
+		end := 1
+		for end < len(events) && events[end].eventZxid == events[0].eventZxid {
+			end++
+		}
+		slices.SortFunc(events[:end], func(a, b Line) int { return cmp.Compare(a.Text, b.Text) })
+		events = events[end:]
+	}
 }
 
 func (r *run) add(n int, op wire.Op, code wire.Code, text string) {
-	if op == wire.OpCheckWatches && code == wire.NoWatcher {
-		code = wire.OK
-	}
 	r.lines = append(r.lines, Line{Step: r.step, Client: n, Op: op, Code: code, Text: text})
 }
 

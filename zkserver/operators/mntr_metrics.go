@@ -164,7 +164,7 @@ var unmeasured = map[string]bool{
 }
 
 // The variables counters, basicSummaries and summaries list Apache ZooKeeper's metric names, in the
-// order in which Apache ZooKeeper prints them.
+// order in which Apache ZooKeeper 3.8 prints them. The names that 3.9 adds come last.
 
 var counters = []string{
 	"proposal_count", "watch_bytes", "outstanding_changes_removed", "throttled_ops", "stale_requests_dropped",
@@ -179,6 +179,7 @@ var counters = []string{
 	"stale_sessions_expired", "response_packet_get_children_cache_hits", "sync_processor_request_queued",
 	"outstanding_changes_queued", "request_commit_queued", "ensemble_auth_skip", "skip_learner_request_to_next_processor_count",
 	"tls_handshake_exceeded", "revalidate_count",
+	"snapshot_error_count", "snapshot_rate_limited_count", "restore_error_count", "restore_rate_limited_count",
 }
 
 // basicSummaries lists the summary metrics that have no quantiles.
@@ -193,7 +194,7 @@ var basicSummaries = []string{
 	"netty_queued_buffer_capacity", "election_time", "commit_commit_proc_req_queued", "sync_processor_batch_size",
 	"node_children_watch_count", "write_batch_time_in_commit_processor", "read_commit_proc_issued",
 	"concurrent_request_processing_in_commit_processor", "observer_sync_time", "node_changed_watch_count", "sync_process_time",
-	"startup_snap_load_time",
+	"startup_snap_load_time", "restore_time",
 }
 
 var summaries = []string{

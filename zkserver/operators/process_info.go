@@ -1,6 +1,7 @@
 package operators
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/user"
@@ -13,13 +14,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Version is the ZooKeeper version that the server reports. Its date format is the one that
+// reportedVersion is the ZooKeeper version that the server reports. Its date format is the one that
 // go-zookeeper can parse.
+const reportedVersion = "3.9.4-mw, built on 01/01/2026 00:00 UTC"
+
+// Version is the ZooKeeper version that mw 1.1.0 reports. [Report.AddProcess] sets the current version.
 const Version = "3.8.0-mw, built on 01/01/2026 00:00 UTC"
 
 // AddProcess fills in the report's fields about the process and the Go runtime. The need mask
 // selects the expensive fields. r.Settings must already be set.
 func (r *Report) AddProcess(need Need) {
+	r.Version = cmp.Or(r.Version, reportedVersion)
 	r.OpenFiles, r.MaxFiles = procmetrics.FileCounts()
 	if need&NeedSizes != 0 {
 		r.DataDirSize = dirSize(r.Settings.DataDir)
@@ -59,7 +64,7 @@ func processEnv() []Pair {
 	release, _ := os.ReadFile("/proc/sys/kernel/osrelease")
 	system := map[string]string{"linux": "Linux", "darwin": "Mac OS X"}[runtime.GOOS]
 	return []Pair{
-		{Key: "zookeeper.version", Value: Version},
+		{Key: "zookeeper.version", Value: reportedVersion},
 		{Key: "host.name", Value: host},
 		{Key: "java.version", Value: runtime.Version()},
 		{Key: "java.vendor", Value: "Go"},

@@ -37,7 +37,7 @@ var programs = []struct {
 // Apache ZooKeeper.
 func TestInteropSuites(t *testing.T) {
 	reference.Need(t)
-	reference := reference.Start(t)
+	reference := reference.Start(t, reference.Version39)
 	ours := zktest.NewServer(t, func(c *zkserver.Config) {
 		c.MaxSessionTimeout = 10 * time.Minute
 		c.Words = []string{"*"}

@@ -199,7 +199,7 @@ func masked(acl []ACL) []ACL {
 type network struct{ prefix netip.Prefix }
 
 // parseNetwork parses "address" or "address/bits". For IPv4 it is as lenient as Apache ZooKeeper,
-// which accepts "01.2.3.4" and "10.0.0.0/+8". Apache ZooKeeper does not support IPv6 here.
+// which accepts "01.2.3.4" and "10.0.0.0/+8".
 func parseNetwork(s string) (network, bool) {
 	s, bits, cut := strings.Cut(s, "/")
 	addr, ok := parseAddr(s)

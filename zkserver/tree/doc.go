@@ -32,7 +32,7 @@
 // A failed operation or multi changes only the last zxid. Even the sequential counters and the
 // digest stay the same.
 //
-// Clients see the same behavior as with Apache ZooKeeper 3.8 (Programmer's Guide, "ZooKeeper Data
+// Clients see the same behavior as with Apache ZooKeeper 3.9 (Programmer's Guide, "ZooKeeper Data
 // Model"; PrepRequestProcessor and DataTree for the order of checks). There are two exceptions: an
 // ACL has at most 1024 entries, and ip ACLs may contain IPv6 addresses.
 //

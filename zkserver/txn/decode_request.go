@@ -7,9 +7,10 @@
 //	res := tree.Apply(tree.Txn{Op: t.Op, …})
 //	reply = t.AppendResult(reply, code, &res)  // on the receiving member
 //
-// [Decode] is part of the replicated state machine. Its result must depend only on the command's
-// bytes and rules, and must be the same in every version of mw. Stricter validation therefore
-// belongs in [Prepare], which rewrites a request before it enters the log.
+// [Decode] is part of the replicated state machine. Its effect on the tree must depend only on the
+// command's bytes and rules, and must be the same in every version of mw; only the reply may differ.
+// Stricter validation therefore belongs in [Prepare], which rewrites a request before it
+// enters the log.
 //
 // The package has no state and does no I/O.
 package txn
@@ -235,20 +236,24 @@ func multi(d *wire.Decoder) (Txn, wire.Code) {
 }
 
 // multiPart decodes one operation of a multi. It returns the tree operation and the opcode to use
-// in the reply. If the operation is a read, the tree operation is nil, and the caller rejects the
-// whole multi as undecodable.
+// in the reply. If the operation is a read or has invalid flags, the tree operation is nil, and the
+// caller rejects the whole multi as undecodable.
 func multiPart(kind wire.Op, d *wire.Decoder) (op tree.Op, name wire.Op) {
 	switch kind {
 	case wire.OpCreate, wire.OpCreate2, wire.OpCreateContainer:
 		var q wire.CreateRequest
 		q.Decode(d)
-		return multiCreate(&q)
+		return multiCreate(kind, &q)
 	case wire.OpCreateTTL:
 		var q wire.CreateTTLRequest
 		if q.Decode(d); isTTL(q.Flags) {
 			return createTTLOp(&q), wire.OpCreate2
 		}
-		return multiCreate(&wire.CreateRequest{Path: q.Path, Data: q.Data, ACL: q.ACL, Flags: q.Flags})
+		op, name = multiCreate(kind, &wire.CreateRequest{Path: q.Path, Data: q.Data, ACL: q.ACL, Flags: q.Flags})
+		if op == nil { // Apache ZooKeeper checks the flags of a createTTL only when it executes the operation
+			op = tree.Refused{Err: tree.ErrBadArguments}
+		}
+		return op, name
 	case wire.OpDelete:
 		var q wire.DeleteRequest
 		q.Decode(d)
@@ -266,20 +271,18 @@ func multiPart(kind wire.Op, d *wire.Decoder) (op tree.Op, name wire.Op) {
 	return nil, kind
 }
 
-// multiCreate converts a create operation inside a multi. It chooses the create mode from the flags
-// alone, as Apache ZooKeeper does (Op.create), so the opcodes "create", "create2",
-// "createContainer" and "createTTL" are equivalent in a multi. The reply has the create2 format for
-// containers and TTL znodes, and the create format otherwise.
-func multiCreate(q *wire.CreateRequest) (tree.Op, wire.Op) {
+// multiCreate converts a create operation without a TTL inside a multi. The flags alone determine the
+// create mode, and the tree operation is nil if they are invalid. The reply includes the stat for a
+// create2 (ZOOKEEPER-4026) and for a container.
+func multiCreate(kind wire.Op, q *wire.CreateRequest) (tree.Op, wire.Op) {
 	mode, ok := createModes[q.Flags]
 	switch {
+	case ok && kind == wire.OpCreate2:
+		return createOp(q, mode), wire.OpCreate2
 	case ok:
 		return createOp(q, mode), wire.OpCreate
 	case q.Flags == wire.FlagContainer:
 		return createOp(q, tree.Container), wire.OpCreate2
-	case isTTL(q.Flags):
-		// The flags require a TTL, but this request has no TTL field.
-		return tree.Refused{Err: tree.ErrUndecodable}, wire.OpCreate2
 	}
-	return tree.Refused{Err: tree.ErrBadArguments}, wire.OpCreate
+	return nil, kind
 }

@@ -33,10 +33,10 @@
 // for an earlier change. This requires the caller to read the znode and add the watch in one
 // critical section that excludes transactions.
 //
-// As in Apache ZooKeeper, a connection has at most one data watch and one child watch per path. A
-// persistent or recursive watch counts as both, and a new watch replaces the previous watch. A read
-// that sets a watch therefore replaces a persistent data watch on the same path. (ZooKeeper 3.9
-// keeps both; see ZOOKEEPER-4466.)
+// A connection may have all four kinds of watch on one path, and each is added and removed
+// independently (ZOOKEEPER-4466). As in Apache ZooKeeper, the counts include at most one data watch
+// and one child watch per connection and path. A recursive watch counts as a data watch, and a
+// persistent watch counts as both.
 //
 // The caller must check that a connection may read an event's znode (CVE-2024-23944), and must
 // limit the number of watches with [Table.Count].

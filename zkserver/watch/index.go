@@ -7,14 +7,13 @@ import (
 	"strings"
 )
 
-// A mode distinguishes one-shot, persistent and recursive watches.
+// A mode is a bit set of the watches that one connection has on one path.
 type mode uint8
 
 const (
-	anyMode mode = iota // wildcard for lookups; never stored
-	modeOneShot
+	modeOneShot mode = 1 << iota
 	modePersistent
-	modeRecursive
+	modeRecursive // only in the index of data watches
 )
 
 // An index holds either all data watches or all child watches of a Table, indexed by path and by
@@ -36,9 +35,9 @@ func newIndex() index {
 func (h *index) add(path string, conn Conn, m mode) {
 	c := h.byPath[path]
 	old := c.mode(conn)
-	h.byPath[path] = c.with(conn, m)
+	h.byPath[path] = c.with(conn, old|m)
 	h.peak = max(h.peak, len(h.byPath))
-	if old == anyMode {
+	if old == 0 {
 		h.watches++
 		h.bytes += len(path)
 		paths := h.byConn[conn]
@@ -48,12 +47,11 @@ func (h *index) add(path string, conn Conn, m mode) {
 		}
 		paths[path] = struct{}{}
 	}
-	h.countRecursive(old, -1)
-	h.countRecursive(m, 1)
+	h.countRecursive(m&^old, 1)
 }
 
 func (h *index) countRecursive(m mode, n int) {
-	if m == modeRecursive {
+	if m&modeRecursive != 0 {
 		h.recursive += n
 	}
 }
@@ -64,7 +62,7 @@ func (h *index) trigger(ev Event, fired []Conn) []Conn {
 	if c, watched := h.byPath[ev.Path]; watched {
 		fired = h.triggerAt(c, ev, fired)
 	}
-	if h.recursive > 0 && ev.Type != ChildrenChanged {
+	if h.recursive > 0 {
 		fired = h.triggerAbove(ev.Path, fired)
 	}
 	return fired
@@ -75,18 +73,13 @@ func (h *index) trigger(ev Event, fired []Conn) []Conn {
 func (h *index) triggerAt(c watcherSet, ev Event, fired []Conn) []Conn {
 	var spent []Conn
 	for conn, m := range c.all() {
-		switch {
-		case m == modeRecursive && ev.Type == ChildrenChanged:
-			// A recursive watch does not report ChildrenChanged. It reports the child's own Created
-			// or Deleted event.
-			continue
-		case m == modeOneShot:
+		if m&modeOneShot != 0 {
 			spent = append(spent, conn)
 		}
 		fired = append(fired, conn)
 	}
 	for _, conn := range spent {
-		h.remove(ev.Path, conn)
+		h.remove(ev.Path, conn, modeOneShot)
 	}
 	return fired
 }
@@ -99,7 +92,7 @@ func (h *index) triggerAbove(path string, fired []Conn) []Conn {
 			path = path[:len(path)-1]
 		}
 		for conn, m := range h.byPath[path].all() {
-			if m == modeRecursive {
+			if m&modeRecursive != 0 {
 				fired = append(fired, conn)
 			}
 		}
@@ -108,12 +101,17 @@ func (h *index) triggerAbove(path string, fired []Conn) []Conn {
 }
 
 func (h *index) has(path string, conn Conn, want mode) bool {
-	m := h.byPath[path].mode(conn)
-	return m != anyMode && (want == anyMode || want == m)
+	return h.byPath[path].mode(conn)&want != 0
 }
 
-// remove removes a watch, which must exist.
-func (h *index) remove(path string, conn Conn) {
+// remove removes a watch, which must exist. The connection's other watches on the path remain.
+func (h *index) remove(path string, conn Conn, m mode) {
+	c := h.byPath[path]
+	if rest := c.mode(conn) &^ m; rest != 0 {
+		h.byPath[path] = c.with(conn, rest)
+		h.countRecursive(m, -1)
+		return
+	}
 	h.removeFromPath(path, conn)
 	paths := h.byConn[conn]
 	delete(paths, path)
@@ -171,7 +169,7 @@ type watcher struct {
 
 func (c watcherSet) len() int { return len(c.few) + len(c.many) }
 
-// mode returns the mode of a connection's watch, or anyMode if it has no watch.
+// mode returns the modes of a connection's watches, or 0 if it has no watch.
 func (c watcherSet) mode(conn Conn) mode {
 	if c.many != nil {
 		return c.many[conn]
@@ -181,7 +179,7 @@ func (c watcherSet) mode(conn Conn) mode {
 			return h.mode
 		}
 	}
-	return anyMode
+	return 0
 }
 
 func (c watcherSet) with(conn Conn, m mode) watcherSet {

@@ -20,7 +20,7 @@ type modelWatch struct {
 
 func (m *model) add(kind Kind, path string, conn Conn) {
 	set := func(child bool, mode mode) {
-		m.remove(func(w modelWatch) bool { return w.child == child && w.path == path && w.conn == conn })
+		m.remove(func(w modelWatch) bool { return w == modelWatch{child, path, conn, mode} })
 		*m = append(*m, modelWatch{child, path, conn, mode})
 	}
 	switch kind {
@@ -28,10 +28,11 @@ func (m *model) add(kind Kind, path string, conn Conn) {
 		set(false, modeOneShot)
 	case Child:
 		set(true, modeOneShot)
-	default:
-		mode := map[Kind]mode{Persistent: modePersistent, PersistentRecursive: modeRecursive}[kind]
-		set(false, mode)
-		set(true, mode)
+	case Persistent:
+		set(false, modePersistent)
+		set(true, modePersistent)
+	case PersistentRecursive:
+		set(false, modeRecursive)
 	}
 }
 
@@ -70,7 +71,17 @@ func (m *model) counts() Counts {
 	for _, w := range *m {
 		conns[w.conn], places[place{w.child, w.path}] = true, true
 	}
-	return Counts{Conns: len(conns), Paths: len(places), Watches: len(*m)}
+	return Counts{Conns: len(conns), Paths: len(places), Watches: len(m.counted())}
+}
+
+// counted returns the watches without their modes. Watches that differ only in mode count once.
+func (m *model) counted() map[modelWatch]bool {
+	set := map[modelWatch]bool{}
+	for _, w := range *m {
+		w.mode = 0
+		set[w] = true
+	}
+	return set
 }
 
 func TestTableMatchesModel(t *testing.T) {
@@ -88,7 +99,8 @@ func TestTableMatchesModel(t *testing.T) {
 				got := w.Remove(kind, path, conn)
 				want := m.remove(func(w modelWatch) bool {
 					of := map[Kind]bool{
-						Data: !w.child, Child: w.child, Persistent: w.mode == modePersistent, PersistentRecursive: w.mode == modeRecursive,
+						Data: !w.child && w.mode == modeOneShot, Child: w.child && w.mode == modeOneShot,
+						Persistent: w.mode == modePersistent, PersistentRecursive: w.mode == modeRecursive,
 					}[kind]
 					return of && w.path == path && w.conn == conn
 				})
@@ -108,7 +120,7 @@ func TestTableMatchesModel(t *testing.T) {
 				t.Fatalf("counts = %+v, want %+v", got, want)
 			}
 			bytes := 0
-			for _, one := range *m {
+			for one := range m.counted() {
 				bytes += len(one.path)
 			}
 			if w.Bytes() != bytes {

@@ -46,8 +46,7 @@ type Table struct {
 // NewTable returns a table without watches.
 func NewTable() *Table { return &Table{data: newIndex(), child: newIndex()} }
 
-// Add sets a watch. It replaces the connection's existing data or child watch on the same path. A
-// persistent or recursive watch replaces both.
+// Add sets a watch. The connection's other kinds of watch on the same path are not affected.
 func (t *Table) Add(kind Kind, path string, conn Conn) {
 	switch kind {
 	case Data:
@@ -59,7 +58,6 @@ func (t *Table) Add(kind Kind, path string, conn Conn) {
 		t.child.add(path, conn, modePersistent)
 	case PersistentRecursive:
 		t.data.add(path, conn, modeRecursive)
-		t.child.add(path, conn, modeRecursive)
 	}
 }
 
@@ -90,20 +88,18 @@ func (t *Table) trigger(ev Event) (fired []Conn) {
 	return fired
 }
 
-// Has reports whether the connection has a watch of the given kind on path. A persistent or
-// recursive watch consists of a data watch and a child watch, so it also matches the kinds [Data]
-// and [Child].
+// Has reports whether the connection has a watch of the given kind on path.
 func (t *Table) Has(kind Kind, path string, conn Conn) bool {
 	return t.each(kind, func(h *index, m mode) bool { return h.has(path, conn, m) })
 }
 
-// Remove removes the watches that [Table.Has] matches, and reports whether there were any.
+// Remove removes the connection's watch of the given kind on path, and reports whether it existed.
 func (t *Table) Remove(kind Kind, path string, conn Conn) bool {
 	return t.each(kind, func(h *index, m mode) bool {
 		if !h.has(path, conn, m) {
 			return false
 		}
-		h.remove(path, conn)
+		h.remove(path, conn, m)
 		return true
 	})
 }
@@ -113,16 +109,14 @@ func (t *Table) Remove(kind Kind, path string, conn Conn) bool {
 func (t *Table) each(kind Kind, do func(h *index, m mode) bool) bool {
 	switch kind {
 	case Data:
-		return do(&t.data, anyMode)
+		return do(&t.data, modeOneShot)
 	case Child:
-		return do(&t.child, anyMode)
+		return do(&t.child, modeOneShot)
+	case PersistentRecursive:
+		return do(&t.data, modeRecursive)
 	}
-	m := modePersistent
-	if kind == PersistentRecursive {
-		m = modeRecursive
-	}
-	inData := do(&t.data, m)
-	return do(&t.child, m) || inData
+	inData := do(&t.data, modePersistent)
+	return do(&t.child, modePersistent) || inData
 }
 
 // RemoveConn removes all watches of a connection. The time it takes is proportional to their
@@ -145,7 +139,7 @@ func (t *Table) Bytes() int { return t.data.bytes + t.child.bytes }
 type Counts struct {
 	Conns   int // connections that have a watch
 	Paths   int // watched paths; a path with both data and child watches counts twice
-	Watches int // a persistent or recursive watch counts twice
+	Watches int // a persistent watch counts twice
 }
 
 // Counts returns the sizes of the table.

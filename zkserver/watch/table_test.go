@@ -67,32 +67,19 @@ func TestOneEventPerConnection(t *testing.T) {
 	}
 }
 
-// TestNewWatchReplacesOldWatch checks that only the most recent watch on a path applies.
-func TestNewWatchReplacesOldWatch(t *testing.T) {
-	w := NewTable()
-	w.Add(Persistent, "/a", 1)
-	w.Add(Data, "/a", 1) // replaces the data half of the persistent watch; the child half remains
-	// The fires function triggers an event twice and returns how many times a watch fired.
-	fires := func(ev EventType) (notified int) {
-		for range 2 {
-			notified += min(len(slices.Collect(w.Trigger(Event{ev, "/a"}))), 1)
+func TestKindsAreIndependent(t *testing.T) {
+	kinds := []Kind{Data, Child, Persistent, PersistentRecursive}
+	for _, removed := range kinds {
+		w := NewTable()
+		for _, k := range kinds {
+			w.Add(k, "/a", 1)
 		}
-		return notified
-	}
-	if fires(DataChanged) != 1 {
-		t.Error("the data watch did not fire once")
-	}
-	if fires(ChildrenChanged) != 2 {
-		t.Error("the child watch did not stay")
-	}
-	w.Add(Data, "/a", 1)
-	w.Add(Persistent, "/a", 1)
-	if fires(DataChanged) != 2 {
-		t.Error("the persistent watch did not replace the one-shot watch")
-	}
-	w.Add(PersistentRecursive, "/a", 1)
-	if fires(ChildrenChanged) != 0 || fires(Created) != 2 {
-		t.Error("the recursive watch did not replace the persistent watch")
+		w.Remove(removed, "/a", 1)
+		for _, k := range kinds {
+			if got := w.Has(k, "/a", 1); got != (k != removed) {
+				t.Errorf("after removing kind %d, Has(%d) = %v", removed, k, got)
+			}
+		}
 	}
 }
 
@@ -107,8 +94,8 @@ func TestRemove(t *testing.T) {
 		{"data", Data, Data, true, 0},
 		{"child", Child, Child, true, 0},
 		{"data is not child", Data, Child, false, 1},
-		{"data half of persistent", Persistent, Data, true, 1},
-		{"child half of recursive", PersistentRecursive, Child, true, 1},
+		{"persistent is not data", Persistent, Data, false, 2},
+		{"recursive is not data", PersistentRecursive, Data, false, 1},
 		{"persistent", Persistent, Persistent, true, 0},
 		{"persistent is not recursive", Persistent, PersistentRecursive, false, 2},
 		{"recursive", PersistentRecursive, PersistentRecursive, true, 0},

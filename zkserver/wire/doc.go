@@ -67,7 +67,7 @@
 //	00 00 00 00              flags: persistent
 //
 // Replies are sent in request order. Watch events can appear between them, as frames with xid -1
-// ([XidWatch]), zxid -1 and a [WatcherEvent]. [NewRequest] and [NewReply] map each op to its
+// ([XidWatch]), a zxid and a [WatcherEvent]. [NewRequest] and [NewReply] map each op to its
 // records.
 //
 // A multi is a list of (header, body) pairs, terminated by a header with Done set. See

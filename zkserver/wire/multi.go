@@ -100,7 +100,7 @@ type MultiResponse struct{ Results []MultiResult }
 
 // A MultiResult is the outcome of one op of a multi.
 type MultiResult struct {
-	// Op determines the type of Reply. It is OpCreate (also for create2), OpCreate2 (for container
+	// Op determines the type of Reply. It is OpCreate, OpCreate2 (for a create2, and for container
 	// and TTL znodes), OpDelete, OpSetData, OpCheck, OpGetData, OpGetChildren or OpError.
 	Op Op
 

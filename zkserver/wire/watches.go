@@ -77,7 +77,7 @@ func (r *AddWatchRequest) Append(b []byte) []byte {
 // request only tests whether a matching watch exists.
 type RemoveWatchesRequest struct {
 	Path string
-	Type int32 // WatchChildren, WatchData or WatchAny
+	Type int32 // WatchChildren, WatchData, WatchAny, 4 (persistent) or 5 (persistent recursive)
 }
 
 func (r *RemoveWatchesRequest) Decode(d *Decoder) {
@@ -118,8 +118,8 @@ const (
 	StateExpired           KeeperState = -112
 )
 
-// A WatcherEvent is the body of a watch notification. Its reply header has the xid [XidWatch], zxid
-// -1 and code OK.
+// A WatcherEvent is the body of a watch notification. Its reply header has the xid [XidWatch], code
+// OK, and the zxid of the change, or -1 if the server does not report it.
 type WatcherEvent struct {
 	Type  EventType
 	State KeeperState
