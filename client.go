@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	apiclient "github.com/mwqueue/mw/internal/api/client"
 	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
@@ -140,6 +141,8 @@ type Client struct {
 	isRemote    bool
 	workerErr   error
 	cluster     string // matches the credentials of the workers' attempts
+
+	log zerolog.Logger
 }
 
 // Open returns a new client without connecting. The first call that needs the server connects, and
@@ -161,7 +164,14 @@ func Open(cfg ClientConfig) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Client{coordinator: service, tasks: tasks, attempts: newAttemptClients(cfg), cluster: connectString(service)}, nil
+	return &Client{coordinator: service, tasks: tasks, attempts: newAttemptClients(cfg), cluster: connectString(service), log: service.Log}, nil
+}
+
+// warnIfMasked logs a warning if masking has changed a result that the caller reads.
+func (c *Client) warnIfMasked(id string, last task.Attempt) {
+	if last.ResultMasked {
+		c.log.Warn().Str("task", id).Msg(attempts.MaskedResultWarning)
+	}
 }
 
 func connectString(cfg coordinator.Config) string { return strings.Join(cfg.Servers, ",") + cfg.Chroot }

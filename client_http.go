@@ -86,7 +86,7 @@ func openAPI(cfg ClientConfig, url string) (_ *Client, err error) {
 			return nil, fmt.Errorf("mw: MW_TLS_CA: %w", err)
 		}
 	}
-	c := &Client{cluster: url + " " + api.Token}
+	c := &Client{cluster: url + " " + api.Token, log: cfg.logger()}
 	c.coordinator.Log, c.coordinator.SessionTimeout = api.Log, cfg.Coordinator.SessionTimeout
 	if cfg.URL+cfg.Token == "" && hasDirectVariables() { // Like "mw worker", a worker then connects directly.
 		c.coordinator, c.workerErr = cfg.coordinator()

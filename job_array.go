@@ -175,6 +175,7 @@ func (a *Array[A, R]) result(r submit.Row) (result R, err error) {
 			Kind: a.kind.name, ID: id, Status: State(r.Status), Attempts: max(last.Charged, 1), Message: last.Error, Stack: string(last.Stderr),
 		}
 	}
+	a.c.warnIfMasked(id, last)
 	if r.Record == nil && len(last.Result) == 0 { // the handler may also have returned its value on stdout
 		err = errors.New("the result was lost with its worker: the server stores only 1 KiB per element and 16 MiB per array")
 	}

@@ -88,6 +88,7 @@ func (t *Task[A, R]) Wait(ctx context.Context) (result R, err error) {
 			Message: r.Last.Error, Stack: string(r.Last.Stderr),
 		}
 	}
+	t.c.warnIfMasked(t.ID(), r.Last)
 	if r.Last, err = t.c.transportOf(ctx, t.ref).loadResult(ctx, t.ref, r.Last); err == nil {
 		err = decodeResult(t.kind.codec, r.Last, &result)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/runner"
 	"github.com/mwqueue/mw/internal/policy/parent"
+	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
 )
@@ -51,7 +52,7 @@ func (w *Worker) runRemote(ctx context.Context, cfg worker.Config, handlers map[
 			if err := handlers[j.Handler](context.WithValue(ctx, attemptKey{}, a), a); err != nil {
 				return failureReport(err)
 			}
-			return api.JobReport{Outcome: "done", Result: a.result}
+			return api.JobReport{Outcome: "done", Result: a.result, Stderr: inputWarnings(j)}
 		},
 	}
 	return w.runGracefully(ctx, remote.Run)
@@ -70,9 +71,23 @@ func newRemoteAttempt(ctx context.Context, j *runner.Job) *attempt {
 	}
 	if e := j.Ended; e != nil {
 		info.EndedID, info.EndedName, info.EndedState = j.Env["MW_ENDED_ID"], j.Env["MW_ENDED_NAME"], State(j.Env["MW_ENDED_STATE"])
-		info.EndedOutput = fmt.Sprintf("%smw: task %s: %s\n", []byte(e.Stderr), task.ID(info.EndedID).Short(), cmp.Or(e.Error, string(info.EndedState)))
+		info.EndedOutput = string(e.Stderr)
+		if item := j.Env["MW_ENDED_ITEM"]; item != "" {
+			info.EndedOutput += fmt.Sprintf("mw: item %s: %s\n", item, j.Env["MW_ENDED_ERROR"])
+		}
+		info.EndedOutput += fmt.Sprintf("mw: task %s: %s\n", task.ID(info.EndedID).Short(), cmp.Or(e.Error, string(info.EndedState)))
 	}
 	return &attempt{info: info, payload: j.Payload, secrets: j.Secrets, labels: j.Labels, maxResult: maxRemoteResult, job: j}
+}
+
+// inputWarnings returns one line for each dependency whose result was changed by masking.
+func inputWarnings(j *runner.Job) (lines []byte) {
+	for _, d := range j.After {
+		if d.ResultMasked {
+			lines = fmt.Appendf(lines, "mw: warning: %s\n", attempts.MaskedInputWarning(d.Task))
+		}
+	}
+	return lines
 }
 
 // failureReport describes a handler's error. The methods of that error may panic.

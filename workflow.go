@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/mwqueue/mw/internal/policy/condition"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -27,6 +28,9 @@ type workflowStep struct {
 	task.Step
 	after  []stepDependency
 	isJSON bool // the step's kind uses the default codec
+
+	// checkPlan is set by [If], so that the linker can drop the expression compiler from other programs.
+	checkPlan func(*task.Workflow) error
 }
 
 // A stepDependency refers to another step by name.
@@ -54,14 +58,43 @@ func AfterEach(step string) Option {
 	return dependOn("AfterEach", task.IfDone, task.EachElement, []string{step})
 }
 
+// AfterAny makes a step wait until the named steps have finished, in any state. It is valid only for a step of a
+// [Workflow].
+func AfterAny(steps ...string) Option { return dependOn("AfterAny", task.IfAny, "", steps) }
+
+// If makes a step run only if a condition is true, such as `int(steps.count.result) > 1000`. Otherwise the step
+// is skipped, and the workflow can still succeed. The condition can use the states and the encoded results of the
+// step's direct dependencies; see docs/guides/workflow-steps.md. If is valid only for a step of a [Workflow].
+func If(expression string) Option {
+	return stepOption("If", func(s *settings) { s.spec.If, s.step.checkPlan = expression, condition.CheckPlan })
+}
+
+// AllowFailure lets a step fail without skipping its dependents or failing the workflow. It is valid only for a
+// step of a [Workflow].
+func AllowFailure() Option {
+	return stepOption("AllowFailure", func(s *settings) { s.spec.AllowFailure = true })
+}
+
+// Finally makes a step run after all other steps, even if the workflow fails, is cancelled or times out. It is
+// valid only for a step of a [Workflow].
+func Finally() Option {
+	return stepOption("Finally", func(s *settings) { s.spec.Finally = true })
+}
+
 func dependOn(option string, ends task.Ending, each task.Each, steps []string) Option {
-	return Option{func(s *settings) error {
-		if s.step == nil {
-			return fmt.Errorf("%s is valid only for a step of a workflow", option)
-		}
+	return stepOption(option, func(s *settings) {
 		for _, name := range steps {
 			s.step.after = append(s.step.after, stepDependency{name, ends, each})
 		}
+	})
+}
+
+func stepOption(name string, set func(*settings)) Option {
+	return Option{func(s *settings) error {
+		if s.step == nil {
+			return fmt.Errorf("%s is valid only for a step of a workflow", name)
+		}
+		set(s)
 		return nil
 	}}
 }
@@ -131,6 +164,9 @@ func (w *Workflow) spec(base settings, options []Option) (task.Spec, error) {
 	}
 	base.spec.Name, base.spec.Workflow = w.name, &task.Workflow{Plan: plan}
 	spec, err := workflow.Prepare(base.spec)
+	if i := slices.IndexFunc(w.steps, func(s workflowStep) bool { return s.checkPlan != nil }); i >= 0 && err == nil {
+		err = w.steps[i].checkPlan(spec.Workflow)
+	}
 	return spec, cmp.Or(err, spec.Validate())
 }
 

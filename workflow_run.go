@@ -87,7 +87,7 @@ func (r *WorkflowRun) StepID(ctx context.Context, name string) (string, error) {
 }
 
 // StepResult returns the result of a step of this kind. Call it with the context of a handler whose own
-// step depends on that step.
+// step depends on that step. If the step has failed or was skipped, the result is the zero value.
 func (k *Kind[A, R]) StepResult(ctx context.Context, step string) (result R, err error) {
 	encoded, isArray, err := readStep(ctx, step)
 	if err == nil && isArray {

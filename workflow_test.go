@@ -2,6 +2,7 @@ package mw_test
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 
@@ -16,6 +17,7 @@ func TestInvalidWorkflowsAreRejected(t *testing.T) {
 		"dependency cycle":     func(w *mw.Workflow) { k.Step(w, "a", 1, mw.After("a")) },
 		"used twice":           func(w *mw.Workflow) { k.Step(w, "a", 1); k.Step(w, "a", 2) },
 		"a is an array":        func(w *mw.Workflow) { k.StepEach(w, "a", []int{1}); k.StepEachFrom(w, "b", "a") },
+		"nowhere":              func(w *mw.Workflow) { k.Step(w, "a", 1, mw.If(`steps.nowhere.state == "done"`)) },
 		"only in Schedule":     func(w *mw.Workflow) { k.Step(w, "a", 1, mw.NoOverlap()) },
 	} {
 		w := mw.NewWorkflow("invalid")
@@ -55,5 +57,35 @@ func TestFanOutOverNilSliceRunsNothing(t *testing.T) {
 	}
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestConditionsAllowedFailuresAndFinally(t *testing.T) {
+	k, mux, ran := mw.Define[string, int]("rule"), mw.NewMux(), make(chan string, 10)
+	k.Handle(mux, func(_ context.Context, name string) (int, error) {
+		if ran <- name; name == "lint" {
+			return 0, mw.Permanent(errors.New("untidy"))
+		}
+		return 7, nil
+	})
+	defer serve(mux)()
+	w := mw.NewWorkflow("rules")
+	step := func(name string, options ...mw.Option) { k.Step(w, name, name, options...) }
+	step("clean", mw.Finally())
+	step("lint", mw.AllowFailure())
+	step("count", mw.After("lint"))
+	step("full", mw.After("count"), mw.If("int(steps.count.result) > 7"))
+	step("delta", mw.After("count"), mw.If("int(steps.count.result) <= 7"))
+	step("join", mw.AfterAny("full", "delta"))
+	run, err := w.Submit(t.Context(), client)
+	if err == nil {
+		err = run.Wait(t.Context())
+	}
+	got := ""
+	for len(ran) > 0 {
+		got += <-ran + " "
+	}
+	if err != nil || got != "lint count delta join clean " {
+		t.Errorf("the steps %q ran, and the error is %v", got, err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -18,6 +19,7 @@ type counterparts struct {
 
 	results map[int][]byte // by element number; nil until they are read
 	isWhole bool           // the dependency is not an array in /tasks
+	masked  bool           // masking has changed one of the results
 }
 
 // prepareCounterpart rewrites $MW_AFTER for the element that is about to run. The unit parameter is
@@ -39,7 +41,9 @@ func (d dependencyReader) writeCounterpart(ctx context.Context, a task.After) (a
 		return "", nil
 	}
 	if c.results == nil && !c.isWhole {
-		if c.results, err = d.Counterparts(ctx, a, array.Range{First: c.first, Last: c.last}); err != nil {
+		unit := d.Reader
+		unit.OnMasked = func(task.ID) { c.masked = true }
+		if c.results, err = unit.Counterparts(ctx, a, array.Range{First: c.first, Last: c.last}); err != nil {
 			return "", err
 		}
 		c.isWhole = c.results == nil
@@ -49,6 +53,9 @@ func (d dependencyReader) writeCounterpart(ctx context.Context, a task.After) (a
 	}
 	name := filepath.Join(d.dir, string(a.Task))
 	result, exists := c.results[c.current]
+	if c.masked && attempts.LooksMasked(result) {
+		d.OnMasked(a.Task)
+	}
 	if exists {
 		name = fmt.Sprintf("%s.%010d", name, c.current)
 	}

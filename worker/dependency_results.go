@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/internal/data/dependency"
+	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/output"
 )
@@ -121,4 +122,11 @@ func (d dependencyReader) writeArray(ctx context.Context, a task.After, id task.
 		return err
 	}
 	return os.WriteFile(name, nil, 0o600)
+}
+
+// warnIfInputMasked adds a warning to the record if masking has changed a result in $MW_AFTER.
+func (a *attempt) warnIfInputMasked(r *task.Attempt) {
+	if a.maskedInput != "" {
+		r.Warning = strings.TrimPrefix(r.Warning+"; "+attempts.MaskedInputWarning(a.maskedInput), "; ")
+	}
 }

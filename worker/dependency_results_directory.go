@@ -37,6 +37,8 @@ type spareAfterDir struct {
 	tree string
 	task task.ID
 	path string
+
+	maskedInput task.ID
 }
 
 // take removes and returns the first directory that matches, or nil.
@@ -58,7 +60,7 @@ func (d *directory) releaseAfterDir(a *attempt) {
 		d.removeAfterDir(a.afterDir)
 		return
 	}
-	s := &spareAfterDir{a.tree, a.task, a.afterDir}
+	s := &spareAfterDir{a.tree, a.task, a.afterDir, a.maskedInput}
 	d.spareAfter.mu.Lock()
 	defer d.spareAfter.mu.Unlock()
 	d.spareAfter.dirs = append(d.spareAfter.dirs, s)
@@ -78,7 +80,7 @@ func (w *Worker) prepareAfterDir(ctx context.Context, a *attempt) error {
 		if a.unit != nil { // a number that is unique in this worker replaces the attempt number
 			a.afterDir = w.dir.attemptPath(&attempt{task: a.task, number: int(w.dir.afterDirs.Add(1))}, afterSuffix)
 			if s := w.dir.spareAfter.take(func(s *spareAfterDir) bool { return s.tree == a.tree && s.task == a.task }); s != nil {
-				a.afterDir = s.path
+				a.afterDir, a.maskedInput = s.path, s.maskedInput
 			}
 		}
 	}
@@ -91,6 +93,8 @@ func (w *Worker) prepareAfterDir(ctx context.Context, a *attempt) error {
 // writeAfterDir fills a.afterDir and its $MW_STEPS.
 func (w *Worker) writeAfterDir(ctx context.Context, a *attempt) error {
 	reader := w.dependencyReader(a)
+	var first sync.Once // Results are read concurrently.
+	a.maskedInput, reader.OnMasked = "", func(id task.ID) { first.Do(func() { a.maskedInput = id }) }
 	err := reader.write(ctx, a.spec.After)
 	if dir := a.stepsDir(); err == nil && dir != "" {
 		if err = output.RemoveTree(dir); err == nil {

@@ -87,8 +87,8 @@ func environ(base []string, a *attempt, dir string, deadline time.Time) []string
 			env = slices.DeleteFunc(env, func(entry string) bool { return strings.HasPrefix(entry, own.name) })
 		}
 	}
-	if c := a.endedCause; a.spec.HookOf != "" {
-		env = append(env, "MW_ENDED_STEP="+c.step, "MW_ENDED_ITEM="+c.item, "MW_ENDED_ERROR="+c.message)
+	if c := a.endedCause; c != nil {
+		env = append(env, "MW_ENDED_STEP="+c.Step, "MW_ENDED_ITEM="+c.Item, "MW_ENDED_ERROR="+c.Message)
 	}
 	if a.unit != nil {
 		env = append(env, "MW_INDEX="+strconv.Itoa(a.index()), "MW_SLOT="+strconv.Itoa(a.unit.slot))

@@ -8,7 +8,6 @@ import (
 
 	"github.com/mwqueue/mw/internal/data/dependency"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/task/array"
 )
 
 // endedSuffix is the suffix of the file that a hook finds in $MW_ENDED_OUTPUT.
@@ -21,10 +20,10 @@ func (w *Worker) writeEndedOutput(ctx context.Context, a *attempt) error {
 	if err != nil && !isPermanent(err) {
 		return fmt.Errorf("read the output of %s: %w", a.spec.HookOf, err)
 	}
-	if found {
-		a.endedCause = readFailureCause(ctx, w.dependencyReader(a).Reader, a.spec.HookOf, last)
+	if a.endedCause = new(dependency.Cause); found {
+		*a.endedCause = w.dependencyReader(a).FailureCause(ctx, a.spec.HookOf, last)
 	}
-	text := endedOutput(a.spec.HookOf, last, found, a.endedCause.elements...)
+	text := endedOutput(a.spec.HookOf, last, found, a.endedCause.Elements...)
 	if w.isFunction(&a.spec) {
 		a.endedText = string(text)
 		return nil
@@ -56,29 +55,6 @@ func endedOutput(id task.ID, last task.Attempt, found bool, notes ...string) []b
 	for _, note := range notes {
 		fmt.Fprintf(&b, "mw: %s\n", note)
 	}
-	fmt.Fprintf(&b, "mw: task %s: %s\n", id.Short(), endingText(id, last, found))
+	fmt.Fprintf(&b, "mw: task %s: %s\n", id.Short(), dependency.EndingText(id, last, found))
 	return b.Bytes()
-}
-
-func endingText(id task.ID, last task.Attempt, found bool) string {
-	switch {
-	case !found:
-		return "its record and output are no longer available"
-	case len(last.Elements) > 0:
-		c := array.ParseCounts(last.Elements)
-		return fmt.Sprintf("%d of %d elements succeeded and %d failed; see \"mw status %s\"", c.Done, c.All(), c.Failures(), id.Short())
-	case last.Outcome == "":
-		return "no attempt was recorded, so there is no output"
-	}
-	text := last.How()
-	if last.Worker != "" {
-		text += " on " + last.Worker
-	}
-	switch {
-	case last.Error != "":
-		text += ": " + last.Error
-	case last.Outcome == task.OutcomeLost:
-		text += ": the worker died, and the output was lost"
-	}
-	return text
 }

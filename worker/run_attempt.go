@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/data/dependency"
 	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/policy/parent"
 	"github.com/mwqueue/mw/internal/store/attempts"
@@ -72,11 +73,13 @@ type attempt struct {
 	tasks    resultReader // reads the results of dependencies
 	afterDir string       // directory with the results of dependencies; empty if there are none
 
+	maskedInput task.ID // a dependency whose result in afterDir was changed by masking
+
 	counterparts *counterparts // set for an array with a task.EachElement dependency
 
 	endedOutput string // for a hook, the file with the output of the task that triggered it
 	endedText   string // replaces that file if the hook is a Go handler
-	endedCause  failureCause
+	endedCause  *dependency.Cause
 
 	results *scratch // directory of the result file; nil for Go handlers, which use Task.SetResult
 	result  string   // path of the result file
@@ -260,6 +263,7 @@ func (w *Worker) run(ctx context.Context, a *attempt) (task.Attempt, error) {
 	}
 	attempts.MaskRecord(a.mask, &r)
 	a.warnIfUnshared(&r)
+	a.warnIfInputMasked(&r)
 	w.storeOutput(live, a, &r)
 	r.Worker, r.Allocation = a.instance, w.allocation(a, r.Outcome)
 	// Record where to fetch the output, unless the attempt succeeded without output or files.

@@ -100,6 +100,7 @@ func (s Selection) Selection() ops.Selection {
 // An ElementPageQuery selects a page of elements.
 type ElementPageQuery struct {
 	RefQuery
+	WithRetries
 	Select []string `query:"select" doc:"Element numbers, ranges such as 10-20, or states such as failed. Default: all."`
 	Limit  int      `query:"limit" doc:"The size of a page, up to 10,000. Default: 100."`
 	Cursor int      `query:"cursor" doc:"The field next of the previous page."`

@@ -197,6 +197,7 @@ type RunsQuery struct {
 // An ElementMapQuery selects consecutive elements.
 type ElementMapQuery struct {
 	TaskPath
+	WithRetries
 	From  int `query:"from" doc:"The position of the first element, starting at 0."`
 	Count int `query:"count" doc:"Default: all remaining elements."`
 }
@@ -204,6 +205,7 @@ type ElementMapQuery struct {
 // An ExportQuery selects the elements to export.
 type ExportQuery struct {
 	RefQuery
+	WithRetries
 	Conditions
 	Select []string `query:"select" doc:"Element numbers, ranges such as 10-20, or states such as failed. Default: all."`
 }

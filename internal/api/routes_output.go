@@ -43,6 +43,9 @@ var (
 	}
 )
 
+// WarningHeader is the response header that reports why a download may differ from the expected data.
+const WarningHeader = "Mw-Warning"
+
 // Conditions are the headers with which a client resumes or revalidates a download.
 type Conditions struct {
 	Range       string `header:"Range" doc:"One range of bytes, such as bytes=100- or bytes=-500."`

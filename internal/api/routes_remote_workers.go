@@ -160,6 +160,19 @@ type EndedTask struct {
 	Payload json.RawMessage `json:"payload,omitempty" doc:"Absent for a job array, or if the payload is not stored."`
 	Error   string          `json:"error,omitempty" doc:"The last attempt's error."`
 	Stderr  task.Tail       `json:"stderr,omitempty" doc:"The end of the last attempt's stderr."`
+
+	Cause *EndedCause `json:"cause,omitempty" doc:"The failed step or element, if the task is a workflow or a job array."`
+}
+
+// An EndedCause describes the step or the first element that made a task fail.
+type EndedCause struct {
+	ID      string          `json:"id" doc:"A task's ID. For an element, a dot and its number follow."`
+	Outcome task.Outcome    `json:"outcome" doc:"How the last attempt ended."`
+	Exit    int             `json:"exit,omitempty" doc:"The last attempt's exit code."`
+	Error   string          `json:"error,omitempty" doc:"The last attempt's error."`
+	Stderr  task.Tail       `json:"stderr,omitempty" doc:"The end of the last attempt's stderr."`
+	Handler string          `json:"handler,omitempty" doc:"Absent for a command."`
+	Item    json.RawMessage `json:"item,omitempty" doc:"The payload of a handler's element."`
 }
 
 // A DependencyResult is the result of one dependency of a job.
@@ -169,6 +182,8 @@ type DependencyResult struct {
 	Result   task.Tail          `json:"result,omitempty"` // The result of a dependency that is not an array.
 	Array    bool               `json:"array,omitempty" doc:"The dependency is a job array or a fan-out."`
 	Elements []JobElementResult `json:"elements,omitempty" doc:"The elements of an array that have a result, in order. For after-each, only the element with the job's index."`
+
+	ResultMasked bool `json:"result_masked,omitempty" doc:"The value of a secret was replaced in one of these results."`
 }
 
 // A JobElementResult is the result of one element of a dependency.

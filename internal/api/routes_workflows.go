@@ -51,6 +51,8 @@ type Workflow struct {
 	OnFailure string `json:"on-failure,omitempty" doc:"A command line that is submitted if the workflow fails."`
 	OnSuccess string `json:"on-success,omitempty" doc:"A command line that is submitted if the workflow succeeds."`
 
+	OnFailureHandler string `json:"on-failure-handler,omitempty" doc:"A handler that is submitted if the workflow fails, instead of a command line."`
+
 	Label   map[string]Text `json:"label,omitempty" doc:"Labels of the workflow, which its tasks inherit."`
 	Webhook string          `json:"webhook,omitempty" doc:"A URL to which the workflow's final state is posted."`
 }
@@ -58,7 +60,7 @@ type Workflow struct {
 // Options returns the settings of the whole workflow, as a task with a placeholder handler.
 func (w Workflow) Options() TaskRequest {
 	return TaskRequest{Handler: "workflow", Name: w.Name, Key: w.Key, Unique: w.Unique, Debouncing: w.Debouncing, Env: w.Params, After: w.After, OnFailure: w.OnFailure, OnSuccess: w.OnSuccess,
-		Label: w.Label, Webhook: w.Webhook, Lineage: w.Lineage, Timeout: w.Timeout, Secret: w.Secret}
+		Label: w.Label, Webhook: w.Webhook, Lineage: w.Lineage, Timeout: w.Timeout, Secret: w.Secret, OnFailureHandler: w.OnFailureHandler}
 }
 
 // SubmittedWorkflow identifies a workflow, and its tasks by name.

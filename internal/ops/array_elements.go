@@ -109,8 +109,13 @@ func (d Direct) Select(ctx context.Context, id task.ID, which ...array.Selection
 	if err := d.load(ctx, &s); err != nil {
 		return Selection{}, err
 	}
+	return s.matching(s.progress, which)
+}
+
+// matching implements [Direct.Select] for the given element states.
+func (s Selection) matching(progress *array.Progress, which []array.Selection) (Selection, error) {
 	if len(which) == 0 {
-		s.Ranges = slices.Collect(s.progress.Ranges(0, func(l array.Letter) bool { return l != array.NotChosen }))
+		s.Ranges = slices.Collect(progress.Ranges(0, func(l array.Letter) bool { return l != array.NotChosen }))
 		return s, nil
 	}
 	seen := make(map[array.Selection]bool) // Each selection by state scans the whole array.
@@ -119,13 +124,13 @@ func (d Direct) Select(ctx context.Context, id task.ID, which ...array.Selection
 			continue
 		}
 		seen[w] = true
-		found := w.Of(s.Shape, s.progress)
+		found := w.Of(s.Shape, progress)
 		if len(found) == 0 {
 			text := cmp.Or(w.State, strconv.Itoa(w.First))
 			if w.State == "" && w.Last != w.First {
 				text += "-" + strconv.Itoa(w.Last)
 			}
-			return Selection{}, fmt.Errorf("%w %s.%s", ErrNoElements, id.Short(), text)
+			return Selection{}, fmt.Errorf("%w %s.%s", ErrNoElements, s.ID.Short(), text)
 		}
 		s.Ranges = append(s.Ranges, found...)
 	}

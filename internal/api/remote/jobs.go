@@ -91,6 +91,9 @@ func (j *job) size() int {
 	n := len(j.spec.Payload)
 	if j.ended != nil {
 		n += len(j.ended.Payload) + len(j.ended.Stderr)
+		if c := j.ended.Cause; c != nil {
+			n += len(c.Item) + len(c.Stderr)
+		}
 	}
 	for _, variables := range []map[string]string{j.spec.Env, j.secrets} {
 		for name, value := range variables {

@@ -33,20 +33,25 @@ func (s *Server) routeArrays() {
 	handle(s, api.SelectElements, withElements(func(_ *call, _ context.Context, s ops.Selection) (api.Selection, error) {
 		return api.NewSelection(s), nil
 	}))
-	handle(s, api.LookupElements, withElements(func(c *call, ctx context.Context, s ops.Selection) (ops.ElementList, error) {
+	handle(s, api.LookupElements, func(c *call, ctx context.Context, in api.ElementQuery) (ops.ElementList, error) {
+		repaired, s, err := c.selectInRuns(ctx, in.RefQuery, in.Body, false)
+		if err != nil {
+			return ops.ElementList{}, err
+		}
 		if n := ops.Count(s.Ranges); n > api.MaxBatch {
 			return ops.ElementList{}, invalidf("the request selects %d elements, the maximum is %d", n, api.MaxBatch)
 		}
+		if repaired != nil {
+			return repaired.Elements(ctx, c.queue, s)
+		}
 		return c.queue.Elements(ctx, s)
-	}))
+	})
 	handle(s, api.RetryElements, func(c *call, ctx context.Context, in api.ElementQuery) (ops.Ref, error) {
 		return withElements(func(c *call, ctx context.Context, s ops.Selection) (ops.Ref, error) {
 			return c.queue.RetryElements(ctx, s, in.Body.Changes...)
 		})(c, ctx, in)
 	})
-	handleStream(s, api.ReadElementResults, streamElements(func(c *call, ctx context.Context, s ops.Selection, send func(ops.ElementResult) error) (api.None, error) {
-		return acknowledge(c.queue.ElementResults(ctx, s, send))
-	}))
+	handleStream(s, api.ReadElementResults, (*call).readElementResults)
 	handleStream(s, api.ReadElementOutputs, streamElements((*call).readElementOutputs))
 	handleStream(s, api.FollowElements, (*call).followElements)
 	handleStream(s, api.WaitElements, streamElements((*call).waitElements))
@@ -91,14 +96,21 @@ func (c *call) selectElements(ctx context.Context, of api.RefQuery, f api.Elemen
 		s.Ranges, s.ByState = f.Positions.Ranges(), f.ByState
 		return s, invalid(f.Positions.Check(s.Shape.Count))
 	}
-	which := make([]array.Selection, len(f.Select))
-	for i, text := range f.Select {
-		var err error
-		if which[i], err = array.ParseSelection(of.ID.Short() + "." + text); err != nil {
-			return ops.Selection{}, invalid(err)
+	which, err := parseSelections(of.ID, f.Select)
+	if err != nil {
+		return ops.Selection{}, err
+	}
+	return c.queue.Select(ctx, of.ID, which...)
+}
+
+func parseSelections(id task.ID, texts []string) (which []array.Selection, err error) {
+	which = make([]array.Selection, len(texts))
+	for i, text := range texts {
+		if which[i], err = array.ParseSelection(id.Short() + "." + text); err != nil {
+			return nil, invalid(err)
 		}
 	}
-	return c.queue.Select(ctx, of.ID, slices.Compact(which)...)
+	return slices.Compact(which), nil
 }
 
 // listElements returns one page. The cursor is the position at which the page starts.
@@ -107,7 +119,7 @@ func (c *call) listElements(ctx context.Context, in api.ElementPageQuery) (page 
 	if limit > api.MaxBatch {
 		return page, invalidf("limit is %d, the maximum is %d", limit, api.MaxBatch)
 	}
-	s, err := c.selectElements(ctx, in.RefQuery, api.ElementFilter{Select: in.Select})
+	repaired, s, err := c.selectInRuns(ctx, in.RefQuery, api.ElementFilter{Select: in.Select}, in.Retries)
 	if err != nil {
 		return page, err
 	}
@@ -117,7 +129,11 @@ func (c *call) listElements(ctx context.Context, in api.ElementPageQuery) (page 
 	if ops.Count(s.Ranges) > limit {
 		page.Next = head.Ranges[len(head.Ranges)-1].Last + 1
 	}
-	page.ElementList, err = c.queue.Elements(ctx, head)
+	if repaired != nil {
+		page.ElementList, err = repaired.Elements(ctx, c.queue, head)
+	} else {
+		page.ElementList, err = c.queue.Elements(ctx, head)
+	}
 	return page, err
 }
 
@@ -132,6 +148,17 @@ func (c *call) getElementValues(ctx context.Context, in api.ValuesQuery) (out ap
 		out.Values = append(out.Values, task.Tail(text))
 	}
 	return out, err
+}
+
+func (c *call) readElementResults(ctx context.Context, in api.ElementQuery, send func(ops.ElementResult) error) (api.None, error) {
+	switch repaired, s, err := c.selectInRuns(ctx, in.RefQuery, in.Body, false); {
+	case err != nil:
+		return acknowledge(err)
+	case repaired != nil:
+		return acknowledge(c.queue.MergedResults(ctx, s, send))
+	default:
+		return acknowledge(c.queue.ElementResults(ctx, s, send))
+	}
 }
 
 func (c *call) readElementOutputs(ctx context.Context, s ops.Selection, send func(api.ElementLogEntry) error) (api.MissingOutputs, error) {

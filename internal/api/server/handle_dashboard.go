@@ -11,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/ops/dashboard"
+	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/submit"
 )
 
@@ -59,7 +60,7 @@ func (s *Server) routeDashboard() {
 		return c.dashboard.Runs(ctx, in.Name, in.Cursor, in.Offset, c.mayRead)
 	})
 	handle(s, api.GetElementMap, func(c *call, ctx context.Context, in api.ElementMapQuery) (dashboard.ElementMap, error) {
-		return c.dashboard.ElementMap(ctx, in.ID, in.From, in.Count)
+		return c.dashboard.ElementMap(ctx, in.ID, in.From, in.Count, in.Retries)
 	})
 	handleDownload(s, api.ExportElements, (*call).exportElements)
 	handle(s, api.CreateTicket, (*call).createTicket)
@@ -68,18 +69,30 @@ func (s *Server) routeDashboard() {
 // exportElements writes the same table as "mw results -o csv --usage". It fails if a result is
 // missing, because an empty cell would look like an empty result.
 func (c *call) exportElements(ctx context.Context, in api.ExportQuery) error {
-	s, err := c.selectElements(ctx, in.RefQuery, api.ElementFilter{Select: in.Select})
+	repaired, s, err := c.selectInRuns(ctx, in.RefQuery, api.ElementFilter{Select: in.Select}, in.Retries)
 	if err != nil {
 		return err
 	}
+	if repaired == nil {
+		if r, err := ops.ReadRepairedArray(ctx, c.queue, in.ID); err == nil && len(r.Runs) > 1 {
+			c.warn("this is one run of a resumed or retried array; retries=true merges all runs")
+		}
+	}
 	c.asAttachment("array-" + in.ID.Short() + ".csv")
-	return c.sendMeasured(func(w io.Writer) error { return c.writeElementsCSV(ctx, s, w) })
+	return c.sendMeasured(func(w io.Writer) error { return c.writeElementsCSV(ctx, s, repaired != nil, w) })
 }
 
-func (c *call) writeElementsCSV(ctx context.Context, s ops.Selection, w io.Writer) error {
+func (c *call) writeElementsCSV(ctx context.Context, s ops.Selection, withRetries bool, w io.Writer) error {
+	read := c.queue.ElementResults
+	if withRetries {
+		read = c.queue.MergedResults
+	}
 	out := csv.NewWriter(w)
 	var columns []string
-	err := c.queue.ElementResults(ctx, s, func(r ops.ElementResult) error {
+	err := read(ctx, s, func(r ops.ElementResult) error {
+		if r.ResultMasked {
+			c.warn(attempts.MaskedResultWarning)
+		}
 		names, cells, err := r.Cells(true)
 		switch {
 		case err != nil:

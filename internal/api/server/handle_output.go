@@ -8,10 +8,12 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/data/download"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -19,6 +21,9 @@ import (
 func (s *Server) routeOutput() {
 	handleDownload(s, api.GetResult, func(c *call, ctx context.Context, in api.ValueRequest) error {
 		if r, err := c.queue.Result(ctx, ops.Ref{ID: in.ID}); err == nil { // ResultValue reports any error.
+			if r.Last.ResultMasked {
+				c.warn(attempts.MaskedResultWarning)
+			}
 			if err := c.reserveResponseTotal(int64(r.Last.ResultBytes)); err != nil {
 				return err
 			}
@@ -36,6 +41,13 @@ func (s *Server) routeOutput() {
 	})
 	handleDownload(s, api.GetOutput, (*call).getOutput)
 	handleStream(s, api.ReadLog, (*call).readLog)
+}
+
+// warn adds a warning to the response's header, once.
+func (c *call) warn(text string) {
+	if header := c.w.Header(); !slices.Contains(header.Values(api.WarningHeader), text) {
+		header.Add(api.WarningHeader, text)
+	}
 }
 
 func checkStream(stream submit.Stream) error {
@@ -80,6 +92,8 @@ func (c *call) getOutput(ctx context.Context, in api.OutputRequest) error {
 	finished, stream, size := err == nil, cmp.Or(in.Stream, submit.Stdout), r.Last.StdoutBytes
 	if stream == submit.Stderr {
 		size = r.Last.StderrBytes
+	} else if strings.Contains(r.Last.Warning, attempts.MaskedStdoutWarning) && (in.Attempt == 0 || in.Attempt == r.Attempts) {
+		c.warn(attempts.MaskedStdoutWarning)
 	}
 	switch {
 	case !finished && !errors.Is(err, submit.ErrNotEnded):
@@ -108,9 +122,16 @@ func (c *call) followOutput(ctx context.Context, in api.OutputQuery, w *liveWrit
 }
 
 func (c *call) copyElementOutput(ctx context.Context, in api.OutputRequest, w io.Writer) error {
-	s, err := c.selectElements(ctx, in.RefQuery, api.ElementFilter{Select: api.List{strconv.Itoa(*in.Element)}})
+	repaired, s, err := c.selectInRuns(ctx, in.RefQuery, api.ElementFilter{Select: api.List{strconv.Itoa(*in.Element)}}, false)
 	if err != nil {
 		return err
+	}
+	if repaired != nil {
+		for _, run := range repaired.Runs {
+			if part := repaired.Part(s, run); len(part.Ranges) > 0 {
+				s = part
+			}
+		}
 	}
 	found := false
 	missing, err := c.queue.ElementOutputs(ctx, s, func(e ops.ElementOutput, stdout, stderr io.Reader) error {

@@ -6,6 +6,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/task"
 )
 
 func (s *Server) routeRetries() {
@@ -19,9 +20,16 @@ func (s *Server) routeRetries() {
 		}
 		return c.outcome(ctx, r)
 	})
+	handle(s, api.GetRepairedArray, func(c *call, ctx context.Context, in api.RepairedArrayQuery) (ops.RepairedArray, error) {
+		r, err := ops.ReadRepairedArray(ctx, c.queue, in.ID)
+		if !in.Spans {
+			r.Spans = nil
+		}
+		return r, err
+	})
 	handleStream(s, api.DistinctTasks, streamIDs(s.queue.Distinct))
 	handleStream(s, api.ReadMergedResults, func(c *call, ctx context.Context, in api.ElementQuery, send func(ops.ElementResult) error) (api.None, error) {
-		s, err := c.selectElements(ctx, in.RefQuery, in.Body)
+		_, s, err := c.selectInRuns(ctx, in.RefQuery, in.Body, false)
 		if err == nil {
 			s, err = c.widen(ctx, s, in.Body)
 		}
@@ -45,4 +53,42 @@ func (c *call) widen(ctx context.Context, s ops.Selection, f api.ElementFilter) 
 		return s, err
 	}
 	return whole, c.checkOwner(ctx, whole.ID)
+}
+
+// selectRepaired selects elements from all runs of an array. The caller must own each run.
+func (c *call) selectRepaired(ctx context.Context, id task.ID, texts []string) (r ops.RepairedArray, s ops.Selection, err error) {
+	which, err := parseSelections(id, texts)
+	if err != nil {
+		return r, s, err
+	}
+	if r, err = ops.ReadRepairedArray(ctx, c.queue, id); err != nil {
+		return r, s, err
+	}
+	if err := c.checkOwner(ctx, r.Runs...); err != nil {
+		return r, s, err
+	}
+	if r.Gone != "" {
+		c.warn("elements may be missing, because the elements of the earlier run " + string(r.Gone) + " are not stored")
+	}
+	s, err = r.Select(which...)
+	return r, s, err
+}
+
+// selectInRuns selects elements of one run, and returns a nil array. It merges the array's runs instead if the
+// request asks for that, or names an element that the run has reused.
+func (c *call) selectInRuns(ctx context.Context, of api.RefQuery, f api.ElementFilter, merge bool) (*ops.RepairedArray, ops.Selection, error) {
+	if !merge {
+		s, err := c.selectElements(ctx, of, f)
+		if err == nil && len(f.Select) > 0 {
+			merge, err = ops.SelectsReused(ctx, c.queue, s)
+		}
+		if err != nil || !merge {
+			return nil, s, err
+		}
+	}
+	r, s, err := c.selectRepaired(ctx, of.ID, f.Select)
+	if err == nil && len(s.Ranges) == 0 {
+		err = ops.ErrNoElements
+	}
+	return &r, s, err
 }

@@ -199,7 +199,7 @@ func testTaskPage(c *cluster, p *tab, s scene) {
 // testResume starts from the list of problems.
 func testResume(c *cluster, p *tab, s scene) {
 	c.file(filepath.Base(s.fixed), "")
-	for _, tt := range []struct{ id, kind, result string }{{s.flaky, "task", "try 1"}, {s.run, "workflow", "done reused"}, {s.sweep, "array", "2 elements 2 done"}} {
+	for _, tt := range []struct{ id, kind, result string }{{s.flaky, "task", "try 1"}, {s.run, "workflow", "done reused"}, {s.sweep, "array", "12 elements 12 done"}} {
 		p.visit("?problems=all")
 		p.follow(`#problems a[href="#/tasks/` + tt.id + `"]`)
 		p.use("Resume")

@@ -37,6 +37,7 @@ export interface DependencyResult {
   "elements"?: Array<JobElementResult>;
   "name"?: string;
   "result"?: string | Record<string, any>;
+  "result_masked"?: boolean;
   "task": string;
 }
 
@@ -103,7 +104,18 @@ export interface ElementValues {
   "values": Array<string | Record<string, any>> | null;
 }
 
+export interface EndedCause {
+  "error"?: string;
+  "exit"?: number;
+  "handler"?: string;
+  "id": string;
+  "item"?: any;
+  "outcome": "done" | "failed" | "timed_out" | "cancelled" | "lost" | "interrupted" | "expired" | "skipped";
+  "stderr"?: string | Record<string, any>;
+}
+
 export interface EndedTask {
+  "cause"?: EndedCause;
   "error"?: string;
   "handler"?: string;
   "payload"?: any;
@@ -631,6 +643,7 @@ export interface Workflow {
   "max-delay"?: string | number;
   "name"?: string;
   "on-failure"?: string;
+  "on-failure-handler"?: string;
   "on-success"?: string;
   "params"?: Record<string, string | number | boolean>;
   "parent"?: string;
@@ -1290,6 +1303,16 @@ export interface OpsRef {
   "stamp"?: string;
 }
 
+export interface OpsRepairedArray {
+  "array": string;
+  "counts": ArrayCounts;
+  "decider": string;
+  "gone"?: string;
+  "runs": Array<string> | null;
+  "spans"?: Array<RetriesSpan>;
+  "state"?: "done" | "failed" | "timed_out" | "cancelled" | "dead" | "lost" | "expired" | "skipped";
+}
+
 export interface OpsRerun {
   "as": OpsRef;
   "of": string;
@@ -1856,6 +1879,7 @@ export interface TaskWorkflow {
 
 export type Get<Path> =
   Path extends `tasks/${string}/elements/failures` ? ElementFailures :
+  Path extends `tasks/${string}/retries/elements` ? OpsRepairedArray :
   Path extends `tasks/${string}/elements/counts` ? ArrayCounts :
   Path extends `tasks/${string}/elements/values` ? ElementValues :
   Path extends `tasks/${string}/elements/map` ? DashboardElementMap :

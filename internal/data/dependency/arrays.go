@@ -226,6 +226,10 @@ func (d Reader) readElementResults(ctx context.Context, a finishedArray, states 
 		for position, result := range array.Results(data) {
 			if ran(position) {
 				known[position] = true
+				// Only the element's record has the flag, and its worker may be gone.
+				if d.OnMasked != nil && len(a.spec.Secrets) > 0 && attempts.LooksMasked(result) {
+					d.OnMasked(a.id)
+				}
 				if err := write(position, result); err != nil {
 					return err
 				}

@@ -59,6 +59,9 @@ type Reader struct {
 	Patience time.Duration // how long to wait for an unavailable blob store
 	Tree     string        // see [attempts.TreeID]
 
+	// OnMasked, if set, receives the task or element of each result that masking has changed.
+	OnMasked func(task.ID)
+
 	numbers *array.Range // the element numbers that [Reader.Counterparts] reads
 }
 
@@ -150,6 +153,9 @@ func tryLastAttempt(ctx context.Context, s TaskReader, id task.ID) (last finalAt
 
 // LoadResult returns an attempt's result, which may be in the blob store.
 func (d Reader) LoadResult(ctx context.Context, name task.ID, r task.Attempt) ([]byte, error) {
+	if r.ResultMasked && d.OnMasked != nil {
+		d.OnMasked(name)
+	}
 	var err error
 	if r.ResultBytes > 0 {
 		err = d.CheckUploaded(ctx, r, r.Artifacts.Result)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
@@ -24,7 +25,8 @@ type ElementMap struct {
 }
 
 // ElementMap returns the map of consecutive positions. A count of 0 selects all remaining positions.
-func (s *Service) ElementMap(ctx context.Context, id task.ID, from, count int) (ElementMap, error) {
+// If withRetries is true, the map merges the array's runs.
+func (s *Service) ElementMap(ctx context.Context, id task.ID, from, count int, withRetries bool) (ElementMap, error) {
 	a, err := s.queue.Array(ctx, id)
 	if err != nil {
 		return ElementMap{}, err
@@ -32,6 +34,10 @@ func (s *Service) ElementMap(ctx context.Context, id task.ID, from, count int) (
 	shape := *a.Spec.Array
 	if from >= shape.Count {
 		return ElementMap{}, ops.InvalidError(fmt.Sprintf("from is %d, but the array has %d elements", from, shape.Count))
+	}
+	count = min(cmp.Or(count, shape.Count), shape.Count-from)
+	if withRetries {
+		return s.repairedMap(ctx, id, shape, from, count)
 	}
 	progress, err := a.Progress(ctx)
 	if err != nil {
@@ -43,7 +49,27 @@ func (s *Service) ElementMap(ctx context.Context, id task.ID, from, count int) (
 			return ElementMap{}, err
 		}
 	}
-	return newElementMap(shape, progress, running, from, min(cmp.Or(count, shape.Count), shape.Count-from)), nil
+	return newElementMap(shape, progress, running, from, count), nil
+}
+
+func (s *Service) repairedMap(ctx context.Context, id task.ID, shape task.Array, from, count int) (ElementMap, error) {
+	r, err := ops.ReadRepairedArray(ctx, s.queue, id)
+	if err != nil {
+		return ElementMap{}, err
+	}
+	running := make(map[int]submit.RunningElement)
+	for i := 0; i < len(r.Runs) && r.Counts.Left > 0; i++ {
+		a, err := s.queue.Array(ctx, r.Runs[i])
+		if err != nil {
+			return ElementMap{}, err
+		}
+		some, err := a.RunningElements(ctx)
+		if err != nil {
+			return ElementMap{}, err
+		}
+		maps.Copy(running, some)
+	}
+	return newElementMap(shape, r.Progress(), running, from, count), nil
 }
 
 func newElementMap(shape task.Array, progress *array.Progress, running map[int]submit.RunningElement, from, count int) ElementMap {

@@ -293,7 +293,7 @@ func pythonOptions(old string) string {
 		switch {
 		case name == "key" || name == "unique":
 			workflow += fmt.Sprintf("    %s: str | None\n", name)
-		case name == "name" || strings.HasPrefix(name, "on_"): // The name is a parameter, and only steps have hooks.
+		case name == "name": // The name is a parameter.
 		case o.Is(TopLevel):
 			workflow += fmt.Sprintf("    %s: %s\n", name, pythonType(o))
 		}

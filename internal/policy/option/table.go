@@ -106,19 +106,19 @@ var Table = []Option{{
 }, {
 	Name: "if", Type: Text, Group: Dependencies, Example: "1 < 2", Capability: "step_rules",
 	Help:  "run the step only if `EXPR` is true; it can use params.NAME, steps.NAME.state, steps.NAME.result and states",
-	Field: Field{"If", Private}, Use: NoFlag | NoPython, parse: parseCondition,
+	Field: Field{"If", Private}, Use: NoFlag, Python: "if_", parse: parseCondition,
 }, {
 	Name: "skip-on", Type: Ranges, Group: Dependencies, Example: "99", Capability: "step_rules",
 	Help:  "if the step's command exits with one of these `CODES`, treat the step as if its condition were false",
-	Field: Field{"SkipOn", Public | RawText}, Use: Command | NoFlag | NoPython, parse: parseExitCodes,
+	Field: Field{"SkipOn", Public | RawText}, Use: Command | NoFlag, parse: parseExitCodes,
 }, {
 	Name: "allow-failure", Type: Switch, Group: Dependencies, Example: "true", Capability: "step_rules",
 	Help:  "if the step fails, run its dependents anyway, and do not fail the workflow",
-	Field: Field{"AllowFailure", Public}, Use: NoFlag | NoPython,
+	Field: Field{"AllowFailure", Public}, Use: NoFlag,
 }, {
 	Name: "finally", Type: Switch, Group: Dependencies, Example: "true", Capability: "step_rules",
 	Help:  "run the step after all other steps, even if the workflow fails, is cancelled or times out",
-	Field: Field{"Finally", Public}, Use: NoFlag | NoPython,
+	Field: Field{"Finally", Public}, Use: NoFlag, Python: "finally_",
 }, {
 	Name: "cpus", Type: Number, Group: Resources, Example: "10", Default: "1",
 	Help: "reserve `N` of the worker's slots",

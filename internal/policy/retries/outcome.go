@@ -113,16 +113,21 @@ func (o Outcome) Unsuccessful() (ranges []array.Range) {
 
 // Counts returns the number of elements in each state. The elements must be known.
 func (o Outcome) Counts() array.Counts {
-	count := o.Elements[len(o.Elements)-1].Last + 1
+	return Progress(o.Elements, o.Elements[len(o.Elements)-1].Last+1).Counts()
+}
+
+// Progress is the inverse of [Spans].
+func Progress(spans []Span, count int) *array.Progress {
 	p, next := array.NewProgress(count), 0
-	for _, s := range o.Elements {
+	for _, s := range spans {
 		p.End(array.Range{First: next, Last: s.First - 1}, array.NotChosen)
 		if letter, ok := array.LetterOf(s.Status); ok {
 			p.End(s.Range, letter)
 		}
 		next = s.Last + 1
 	}
-	return p.Counts()
+	p.End(array.Range{First: next, Last: count - 1}, array.NotChosen)
+	return p
 }
 
 // Resolve returns the outcome of run r. The "later" parameter holds the later runs of r's family,

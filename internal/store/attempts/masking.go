@@ -37,3 +37,11 @@ func MaskStdout(m *mask.Masker, stdout []byte, r *task.Attempt) []byte {
 func WarnMaskedStdout(r *task.Attempt) {
 	r.Warning = strings.TrimSuffix(MaskedStdoutWarning+"; "+r.Warning, "; ")
 }
+
+// MaskedInputWarning returns the warning of an attempt that has received a masked result from a dependency.
+func MaskedInputWarning(dependency task.ID) string {
+	return "the result of its dependency " + string(dependency) + " has " + mask.Replacement + " in place of the value of a secret"
+}
+
+// LooksMasked reports whether a result contains the replacement of a secret.
+func LooksMasked(result []byte) bool { return bytes.Contains(result, []byte(mask.Replacement)) }

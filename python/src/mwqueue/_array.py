@@ -37,6 +37,9 @@ class ArrayHandle(Handle[list[R]]):
         self._decode_element, self._count = decoder, count
 
     def __len__(self) -> int:
+        return self._own_count()
+
+    def _own_count(self) -> int:
         if self._count is None:
             self._count = self._backend.count(self._ref) or None
         return self._count or 0
@@ -86,7 +89,7 @@ class ArrayHandle(Handle[list[R]]):
             return
         # A fan-out becomes an array when its dependency finishes, and never if that has no items.
         while self._count is None:
-            if not len(self) and self.done() and not len(self):
+            if not self._own_count() and self.done() and not self._own_count():
                 if error := self.exception():
                     raise error
                 return
@@ -96,15 +99,17 @@ class ArrayHandle(Handle[list[R]]):
         if self._outcome is None:
             self._backend.watch([self._ref])  # logs a warning if no worker can run the array
         for row in self._backend.elements(self._ref, ordered):
-            name = f"{self.id}.{row['element']}"
-            if row["state"] != "done":
-                yield row["position"], task_error(name, row["state"], row.get("record") or self._record(row))
-            elif row.get("result_missing"):
-                raise ResultError(f"the result of {name} is not stored")
-            else:
-                if row.get("result_masked"):
-                    warn_masked(self.id)
-                yield row["position"], self._decode_element(name, wire_bytes(row.get("result")))
+            yield row["position"], self._result_of(row)
+
+    def _result_of(self, row: Document) -> R | TaskError:
+        name = f"{self.id}.{row['element']}"
+        if row["state"] != "done":
+            return task_error(name, row["state"], row.get("record") or self._record(row))
+        if row.get("result_missing"):
+            raise ResultError(f"the result of {name} is not stored")
+        if row.get("result_masked"):
+            warn_masked(self.id)
+        return self._decode_element(name, wire_bytes(row.get("result")))
 
     def _record(self, row: Document) -> Document:
         if row["state"] in ("cancelled", "skipped"):

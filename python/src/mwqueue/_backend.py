@@ -54,6 +54,9 @@ class Backend(Protocol):
     def elements(self, ref: Document, ordered: bool) -> Generator[Document, None, None]:
         """Yield each element of an array once, with its `position`, when it has finished."""
 
+    def repaired(self, ref: Document) -> Document | None:
+        """Return the merged runs of an array, or None if they are not available."""
+
     def close(self) -> None:
         """Release idle connections."""
 
@@ -152,6 +155,16 @@ class HTTPBackend:
             seen.update(fresh)
             for start in range(0, len(fresh), 2000):
                 yield from self._read_elements(f"{path}/results?{stamp}", fresh[start : start + 2000])
+
+    def repaired(self, ref: Document) -> Document | None:
+        try:
+            repaired: Document = self.http.call("GET", f"/tasks/{ref['id']}/retries/elements?spans=true")
+        except APIError as error:
+            # A 1.1.0 master lacks the route, a fan-out may have no elements yet, and the history keeps none.
+            if error.status != 404 and error.code not in ("not_an_array", "elements_gone"):
+                raise
+            return None
+        return repaired
 
     def _read_elements(self, path: str, positions: list[int]) -> list[Document]:
         ranges: list[list[int]] = []

@@ -12,6 +12,7 @@ from typing import Any, Self, TypeVar, Unpack, overload
 
 from ._aio import in_thread
 from ._array import ArrayHandle
+from ._attached_array import AttachedArray
 from ._backend import Backend, HTTPBackend
 from ._classes import Classes
 from ._config import attempt_login, find_login
@@ -154,9 +155,12 @@ class Client:
         """Like `attach`, for a command."""
         return Handle(self._backend, task_ref(task_id), text_decoder)
 
-    def attach_array(self, task_id: str | int, returns: Any = Any) -> ArrayHandle[Any]:
-        """Like `attach`, for a job array. `returns` is the type of one element's result."""
-        return ArrayHandle(self._backend, task_ref(task_id), json_decoder(returns))
+    def attach_array(self, task_id: str | int, returns: Any = Any, *, with_retries: bool = False) -> ArrayHandle[Any]:
+        """Like `attach`, for a job array. `returns` is the type of one element's result.
+
+        The ID that `mw resume` prints stands for the whole repaired array. With `with_retries`, so does the first ID.
+        """
+        return AttachedArray(self._backend, task_ref(task_id), json_decoder(returns), with_retries)
 
     def request(self, method: str, path: str, body: object = None) -> dict[str, Any]:
         """Call a JSON route of the HTTP API, such as `/v1/workers`. The request must be safe to repeat."""

@@ -9,7 +9,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from ._classes import qualified_name
+from ._envelope import envelope_of, without_tags
 from ._errors import Permanent, TaskError
+from ._http import Document
 from ._job import Handler, Job, handlers
 from ._options import FailureHook
 from ._outcome import task_error
@@ -23,10 +25,14 @@ class Failure:
     handler: str
     attempts: int
     error: TaskError
-    """The error that the task's `result` raises."""
+    """The error of the task, or of its failed step or first failed element."""
     args: tuple[Any, ...] | None
     kwargs: dict[str, Any] | None
     """The arguments are None for a job array, or if this worker cannot read or decode them."""
+    step: str | None = None
+    """The name of the failed step of a workflow."""
+    item: Any = None
+    """The value of the first failed element of a `map`. It is a text if this worker cannot decode it."""
 
 
 def failure_hook(function: Callable[[Failure], object]) -> FailureHook:
@@ -49,5 +55,20 @@ def _failure(job: Job) -> Failure:
         with contextlib.suppress(Exception):  # The arguments may be the cause of the failure.
             listed, named = handler.arguments(Job(job._job | ended, job._report_progress))
             args, kwargs = tuple(listed), dict(named)
-    error = task_error(task_id, job.env["MW_ENDED_STATE"], ended)
-    return Failure(task_id, name, int(job.env["MW_ENDED_ATTEMPTS"]), error, args, kwargs)
+    if cause := ended.get("cause"):
+        error = task_error(cause["id"], cause["outcome"] or "failed", cause)
+    else:
+        error = task_error(task_id, job.env["MW_ENDED_STATE"], ended)
+    attempts, step = int(job.env["MW_ENDED_ATTEMPTS"]), job.env.get("MW_ENDED_STEP") or None
+    return Failure(task_id, name, attempts, error, args, kwargs, step, _item(job, cause or {}))
+
+
+def _item(job: Job, cause: Document) -> Any:
+    if "item" in cause:
+        if envelope_of(cause["item"]) is None:  # an item of a fan-out
+            return without_tags(cause["item"])
+        if (handler := handlers.get(cause["handler"])) and handler.arguments:
+            with contextlib.suppress(Exception):  # The item may be the cause of the failure.
+                listed, named = handler.arguments(Job(job._job | {"payload": cause["item"]}, job._report_progress))
+                return next(iter(listed or named.values()))
+    return job.env.get("MW_ENDED_ITEM") or None

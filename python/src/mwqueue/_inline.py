@@ -50,11 +50,19 @@ class _InlineBackend:
     def submit_workflow(self, request: Document) -> Document:
         steps: dict[str, Document] = {}
         labels = run_hooks(request).get("label", {})
-        for name, step in json.loads(encode(request["tasks"])).items():  # Dependencies come first.
-            steps[name] = self._run({**step, "label": labels | step.get("label", {})}, steps)
-            steps[name]["name"] = name
-        failures = (step["outcome"] for step in steps.values() if step["outcome"]["state"] == "failed")
-        return {**self._store(next(failures, {"state": "done"})), "tasks": steps}
+        tasks = json.loads(encode(request["tasks"]))  # Dependencies come first.
+        if any(step.get("if") for step in tasks.values()):
+            raise Error("the inline mode cannot evaluate the option if_; use the mw_client fixture")
+        ordinary = [name for name, step in tasks.items() if not step.get("finally")]
+        for name, step in sorted(tasks.items(), key=lambda entry: bool(entry[1].get("finally"))):
+            if step.get("finally"):
+                step["after-any"] = [*step.get("after-any", ()), *ordinary]
+            steps[name] = self._run({**step, "label": labels | step.get("label", {})}, steps, name)
+        failed = [step for step in steps.values() if step["outcome"]["state"] == "failed" and not step["may_fail"]]
+        ref = self._store(failed[0]["outcome"] if failed else {"state": "done"})
+        if failed:
+            self._run_failure_hook({**request, "label": labels}, ref, failed[0])
+        return {**ref, "tasks": steps}
 
     def watch(self, refs: Sequence[Document]) -> list[Future[Document]]:
         return [_resolved(self._find(ref["id"])["outcome"]) for ref in refs]
@@ -64,6 +72,9 @@ class _InlineBackend:
 
     def elements(self, ref: Document, ordered: bool) -> Generator[Document, None, None]:
         yield from self._find(ref["id"])["rows"]
+
+    def repaired(self, ref: Document) -> Document | None:
+        return None
 
     def close(self) -> None:
         pass
@@ -89,16 +100,29 @@ class _InlineBackend:
             raise KeyUsed(f"the key {request['key']!r} belongs to {ref['id']}, which differs", "key_used", 409)
         return ref
 
-    def _run(self, request: Document, steps: dict[str, Document]) -> Document:
+    def _run(self, request: Document, steps: dict[str, Document], name: str | None = None) -> Document:
         ref = self._run_task(request, steps)
-        if ref["outcome"]["state"] == "failed" and (hook := request.get("on-failure-handler")):
-            outcome = ref["outcome"]
-            ended = {**outcome.get("last", {}), "handler": request["handler"]}
-            ended |= {"payload": request["run"]} if "run" in request else {}
-            attempts = str(outcome.get("attempts", 1))
-            env = {"MW_ENDED_ID": ref["id"], "MW_ENDED_STATE": "failed", "MW_ENDED_ATTEMPTS": attempts}
-            self._run_task({"handler": hook, "env": env, "label": request.get("label", {}), "ended": ended}, {})
+        ref |= {"name": name, "handler": request["handler"], "may_fail": bool(request.get("allow-failure"))}
+        if ref["outcome"]["state"] == "failed":
+            self._run_failure_hook(request, ref, ref)
         return ref
+
+    def _run_failure_hook(self, request: Document, ref: Document, failed: Document) -> None:
+        """Run the hook of a task or workflow. `failed` is that task, or the workflow's failed step."""
+        if not (hook := request.get("on-failure-handler")):
+            return
+        cause = {**failed["outcome"].get("last", {}), "id": failed["id"], "handler": failed["handler"]}
+        if row := next((row for row in failed.get("rows", ()) if row["state"] == "failed"), None):
+            cause |= {**row["record"], "id": f"{failed['id']}.{row['element']}", "item": row["value"]}
+        ended = {"handler": request.get("handler", ""), "cause": cause}
+        ended |= {"payload": request["run"]} if "run" in request else {}
+        env = {
+            "MW_ENDED_ID": ref["id"],
+            "MW_ENDED_STATE": "failed",
+            "MW_ENDED_ATTEMPTS": str(ref["outcome"].get("attempts", 1)),
+            "MW_ENDED_STEP": failed["name"] or "",
+        }
+        self._run_task({"handler": hook, "env": env, "label": request.get("label", {}), "ended": ended}, {})
 
     def _run_task(self, request: Document, steps: dict[str, Document]) -> Document:
         if request.get("handler") == _pickled.HANDLER:
@@ -110,6 +134,8 @@ class _InlineBackend:
             for name in request.get(field, ()):
                 source = steps.get(name) or self._find(name)
                 state = source["outcome"]["state"]
+                if field == "after" and state == "failed" and source.get("may_fail"):
+                    state = "done"
                 runs &= field == "after-any" or state == ("failed" if field == "after-failed" else "done")
                 after.append(_dependency(source))
         job: Document = {
@@ -137,6 +163,7 @@ class _InlineBackend:
                 "position": position,
                 "element": position + 1,
                 "state": outcome["state"],
+                "value": value,
                 "record": outcome["last"],
             }
             ref["rows"].append({**row, "result": outcome["last"].get("result")})

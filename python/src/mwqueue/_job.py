@@ -15,6 +15,7 @@ from ._codec import encode, wire_bytes
 from ._envelope import FAN_OUT, without_envelope, without_tags
 from ._http import Document
 from ._parent import Parent
+from ._warnings import warn_masked
 
 if TYPE_CHECKING:
     from . import _wire
@@ -71,8 +72,10 @@ class Job:
     def _dependency(self, name: str) -> Document:
         if self._dependencies is None:
             self._dependencies = {key: d for d in self._job.get("after", ()) for key in (d.get("name"), d["task"])}
-        if name in self._dependencies:
-            return self._dependencies[name]
+        if found := self._dependencies.get(name):
+            if found.get("result_masked"):
+                warn_masked(found["task"])
+            return found
         raise KeyError(f"{name!r} is not a dependency of {self.task_id}")
 
 

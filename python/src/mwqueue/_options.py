@@ -51,6 +51,9 @@ class Options(TypedDict, total=False):
     after: Dependencies
     after_any: Dependencies
     after_failed: Dependencies
+    if_: str
+    allow_failure: bool
+    finally_: bool
     cpus: int
     mem: str | int
     gpus: float
@@ -79,6 +82,7 @@ class CommandOptions(Options, total=False):
     stdin: str
     shell: str
     inherit_files: bool
+    skip_on: int | str | Sequence[int | str]
     max_mem: str | int
     nodes: int
     image: str
@@ -100,6 +104,8 @@ class WorkflowOptions(TypedDict, total=False):
     max_delay: Duration
     successor: bool
     timeout: Duration
+    on_failure: str | FailureHook
+    on_success: str
     webhook: str
 
 
@@ -107,6 +113,8 @@ _FIELDS = {
     "secrets": "secret",
     "labels": "label",
     "cwd": "dir",
+    "if_": "if",
+    "finally_": "finally",
     "delay": "in",
     "max_running": "jobs",
 }

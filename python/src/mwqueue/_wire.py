@@ -40,6 +40,7 @@ DependencyResult = TypedDict("DependencyResult", {
     "elements": NotRequired['list[JobElementResult]'],
     "name": NotRequired['str'],
     "result": NotRequired['str | dict[str, Any]'],
+    "result_masked": NotRequired['bool'],
     "task": 'str',
 })
 
@@ -106,7 +107,18 @@ ElementValues = TypedDict("ElementValues", {
     "values": 'list[str | dict[str, Any]] | None',
 })
 
+EndedCause = TypedDict("EndedCause", {
+    "error": NotRequired['str'],
+    "exit": NotRequired['int'],
+    "handler": NotRequired['str'],
+    "id": 'str',
+    "item": NotRequired['Any'],
+    "outcome": 'Literal["done", "failed", "timed_out", "cancelled", "lost", "interrupted", "expired", "skipped"]',
+    "stderr": NotRequired['str | dict[str, Any]'],
+})
+
 EndedTask = TypedDict("EndedTask", {
+    "cause": NotRequired['EndedCause'],
     "error": NotRequired['str'],
     "handler": NotRequired['str'],
     "payload": NotRequired['Any'],
@@ -634,6 +646,7 @@ Workflow = TypedDict("Workflow", {
     "max-delay": NotRequired['str | float'],
     "name": NotRequired['str'],
     "on-failure": NotRequired['str'],
+    "on-failure-handler": NotRequired['str'],
     "on-success": NotRequired['str'],
     "params": NotRequired['dict[str, str | float | bool]'],
     "parent": NotRequired['str'],
@@ -1291,6 +1304,16 @@ OpsRef = TypedDict("OpsRef", {
     "id": 'str',
     "joined": NotRequired['bool'],
     "stamp": NotRequired['str'],
+})
+
+OpsRepairedArray = TypedDict("OpsRepairedArray", {
+    "array": 'str',
+    "counts": 'ArrayCounts',
+    "decider": 'str',
+    "gone": NotRequired['str'],
+    "runs": 'list[str] | None',
+    "spans": NotRequired['list[RetriesSpan]'],
+    "state": NotRequired['Literal["done", "failed", "timed_out", "cancelled", "dead", "lost", "expired", "skipped"]'],
 })
 
 OpsRerun = TypedDict("OpsRerun", {

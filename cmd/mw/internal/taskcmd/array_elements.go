@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -69,7 +70,13 @@ func forElements(c *cli.Context, do func(elementSelection) error) error {
 		if errors.Is(err, ops.ErrNoElements) {
 			return &cmdline.Failure{Err: err, Code: 1}
 		}
-		if err == nil {
+		merge := c.Bool("with-retries")
+		if err == nil && !merge && slices.Contains([]string{"status", "wait", "logs", "results", "files"}, c.Command.Name) {
+			merge, err = ops.SelectsReused(c.Context, client, s)
+		}
+		if err == nil && merge {
+			err = forRepairedElements(c, elementSelection{s, client}, do)
+		} else if err == nil {
 			err = do(elementSelection{s, client})
 		}
 		if f, ok := errors.AsType[*cmdline.Failure](err); ok && f.Err == nil { // The error was already printed.

@@ -102,3 +102,33 @@ func showArrayLogs(c *cli.Context, client ops.Queue, s ops.Selection, merge bool
 	}
 	return err
 }
+
+// forRepairedElements applies a command to the runs that hold the selected elements.
+func forRepairedElements(c *cli.Context, e elementSelection, do func(elementSelection) error) error {
+	r, err := ops.ReadRepairedArray(c.Context, e.client, e.ID)
+	if err != nil {
+		return err
+	}
+	if len(r.Runs) == 1 {
+		return do(e)
+	}
+	whole, err := e.client.Select(c.Context, r.Array)
+	if err != nil {
+		return err
+	}
+	whole.Ranges = e.Ranges
+	if name := c.Command.Name; name == "results" || name == "files" { // These commands merge the runs themselves.
+		if err := c.Set("with-retries", "true"); err != nil {
+			return err
+		}
+		return do(elementSelection{whole, e.client})
+	}
+	parts, err := ops.SplitByRun(c.Context, e.client, whole)
+	if err == nil && len(parts) == 0 {
+		return do(e)
+	}
+	for _, part := range parts {
+		err = cmp.Or(err, do(elementSelection{part, e.client}))
+	}
+	return err
+}

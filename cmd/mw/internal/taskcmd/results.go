@@ -163,9 +163,7 @@ func (e elementSelection) results(c *cli.Context, format string) error {
 	if r.unknown > 0 {
 		console.Notef("the exit code, duration and worker of %d elements are unknown: no reachable worker has their records", r.unknown)
 	}
-	if r.masked > 0 {
-		console.Notef("warning: %s: %s; masked results: %d", r.firstMasked, attempts.MaskedResultWarning, r.masked)
-	}
+	r.noteMasked()
 	if r.missing > 0 {
 		console.Notef("the result of %s is missing: the server does not store it, and no reachable worker has it; missing results: %d", r.firstMissing, r.missing)
 	}
@@ -190,6 +188,13 @@ type rowReader struct {
 
 	masked      int // number of elements whose result was changed by masking
 	firstMasked string
+}
+
+// noteMasked prints a warning if any row had a masked result.
+func (r *rowReader) noteMasked() {
+	if r.masked > 0 {
+		console.Notef("warning: %s: %s; masked results: %d", r.firstMasked, attempts.MaskedResultWarning, r.masked)
+	}
 }
 
 // errStopIteration aborts the read when the consumer of the rows stops early.

@@ -103,29 +103,33 @@ func durationCell(d time.Duration) top.Cell {
 }
 
 // elementRows returns the first failed elements, followed by the other elements from the first
-// unfinished element on.
+// unfinished element on. It merges the runs of a resumed array.
 func (w *dashboard) elementRows(ctx context.Context, id task.ID) (rows top.Rows, err error) {
-	all, err := w.client.Select(ctx, id)
+	repaired, err := ops.ReadRepairedArray(ctx, w.client, id)
+	if err != nil {
+		return rows, err
+	}
+	all, err := repaired.Select()
 	if err != nil {
 		return rows, err
 	}
 	shown := all.Head(maxOpenedElements)
 	if rows.Count = ops.Count(all.Ranges); rows.Count > maxOpenedElements {
 		for _, state := range []string{submit.StateWaiting, string(task.StatusFailed)} {
-			some, err := w.client.Select(ctx, id, array.Selection{Task: id, State: state})
+			some, err := repaired.Select(array.Selection{Task: id, State: state})
 			if err != nil && !errors.Is(err, ops.ErrNoElements) {
 				return rows, err
 			}
 			shown.Ranges = ops.MergeRanges(slices.Concat(shown.Ranges, some.Head(maxOpenedElements).Ranges))
 		}
 	}
-	list, err := w.client.Elements(ctx, shown)
+	list, err := repaired.Elements(ctx, w.client, shown)
 	if err != nil {
 		return rows, err
 	}
 	var causes []ops.FailureGroup
 	if slices.ContainsFunc(list.Elements, func(e ops.Element) bool { return task.Status(e.State).IsFailure() }) {
-		if f, _ := w.client.ElementFailures(ctx, id); f != nil { // list.Warning reports unreachable workers.
+		if f, _ := w.client.ElementFailures(ctx, repaired.Decider); f != nil { // list.Warning reports unreachable workers.
 			causes = f.Ways
 		}
 	}

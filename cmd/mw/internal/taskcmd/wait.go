@@ -93,12 +93,15 @@ func waitAll(ctx context.Context, c *cli.Context, client ops.Queue, ids []task.I
 	g.SetLimit(maxWaits)
 	out := console.AboveStatusLine(c.App.Writer)
 	for i, id := range ids {
-		wait := client.Wait
-		if countsRetries(c, i) {
+		wait, withRetries := client.Wait, countsRetries(c, i)
+		if withRetries {
 			wait = client.WaitWithRetries
 		}
 		g.Go(func() error {
 			r, err := wait(ctx, ops.Ref{ID: id})
+			if err == nil && len(r.Last.Elements) > 0 {
+				noteMaskedElements(ctx, client, ops.Selection{Ref: ops.Ref{ID: id}}, withRetries)
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil && ctx.Err() == nil && several { // Report immediately: the other tasks may take hours.
@@ -175,6 +178,7 @@ func (e elementSelection) wait(ctx context.Context, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	noteMaskedElements(ctx, e.client, e.Selection, false)
 	if t.Done < t.All {
 		return cmdline.Exit(1)
 	}

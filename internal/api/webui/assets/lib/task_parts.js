@@ -16,7 +16,6 @@ export function TaskHeader({task}) {
     <${Header} title=${spec.name || `${capitalize(kind)} ${id}`} parents=${parents} badge=${html`<${State} state=${task.phase} />`} about=${capitalize(about.join(' · ').replace(' · by', ' by'))}>
       <${TaskActions} task=${task} />
     <//>
-    ${task.spec.array?.chosen && task.spec.retry_of && html`<${Notice} tone="retried">This run lists only the elements that ran again. Any others are in <a href=${taskHref(task.spec.retry_of)}>array ${short(task.spec.retry_of)}</a>.<//>`}
     ${task.retried_as && html`<${Notice} tone="retried">This ${kind} was submitted again as <a href=${taskHref(task.retried_as)}>${kind} ${short(task.retried_as)}</a>.<//>`}
     ${(task.reasons?.length > 0 || task.before > 0) && html`<${Notice} tone="waiting" title=${`Why this ${kind} is waiting`}><ul>
       ${task.reasons?.map(reason => html`<li>${capitalize(reason.text)}.${' '}
@@ -30,12 +29,12 @@ export function TaskHeader({task}) {
 const howOf = attempt => words(attempt.outcome) + (attempt.signal ? ' by ' + attempt.signal : attempt.exit ? ' with exit code ' + attempt.exit : '');
 
 // Failure explains an attempt that did not succeed.
-/** @param {{attempt: wire.TaskAttempt}} props */
-export function Failure({attempt}) {
+/** @param {{attempt: wire.TaskAttempt, id: string}} props */
+export function Failure({attempt, id}) {
   if (!attempt?.outcome || ['done', 'cancelled'].includes(attempt.outcome)) return null;
   return html`<${Notice} tone=${attempt.outcome === 'skipped' ? 'closed' : 'failed'} title=${capitalize(howOf(attempt))}>
     <span class="mono">${excerpt(attempt.error ?? '') || lastLine(textOf(attempt.stderr))}</span>
-    ${attempt.skipped_for && html`<> (see task <${TaskLink} id=${attempt.skipped_for} />)<//>`}
+    ${attempt.skipped_for && attempt.skipped_for !== id && html`<> (see task <${TaskLink} id=${attempt.skipped_for} />)<//>`}
   <//>`;
 }
 

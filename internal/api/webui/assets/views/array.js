@@ -12,6 +12,8 @@ import {Private, Related, Settings} from '../lib/task_parts.js';
 
 const pageSize = 50, maxCauses = 20, maxCauseRanges = 200, minZoom = 2000;
 
+export const runOf = element => element.id.split('.')[0];
+
 // loadElements returns a page of elements, each with its result.
 export async function loadElements(id, params, signal) {
   let page;
@@ -22,9 +24,12 @@ export async function loadElements(id, params, signal) {
     throw error;
   }
   const byID = new Map((page.elements ??= []).map(element => [element.id, element]));
-  const select = page.elements.filter(element => !['waiting', 'running'].includes(element.state)).map(element => element.id.split('.')[1]);
+  const finished = page.elements.filter(element => !['waiting', 'running'].includes(element.state));
   try {
-    if (select.length > 0) await stream('POST', `tasks/${id}/elements/results`, {body: {select}, signal}, row => Object.assign(byID.get(row.id), {result: textOf(row.result), missing: row.result_missing, masked: row.result_masked}));
+    for (const run of new Set(finished.map(runOf))) {
+      const select = finished.filter(element => runOf(element) === run).map(element => element.id.split('.')[1]);
+      await stream('POST', `tasks/${run}/elements/results`, {body: {select}, signal}, row => Object.assign(byID.get(row.id), {result: textOf(row.result), missing: row.result_missing, masked: row.result_masked}));
+    }
   } catch (error) {
     if (error.name === 'AbortError' || error.isOutage) throw error;
     page.warning ??= error.message;
@@ -32,15 +37,19 @@ export async function loadElements(id, params, signal) {
   return page;
 }
 
-/** @param {{task: wire.OpsDetails, params: any, interval: number}} props */
-function MapCard({task, params, interval}) {
-  const poll = useGet(`tasks/${task.id}/elements/map`, {from: params.first, count: params.count}, interval), map = poll.data;
+/** @param {{task: wire.OpsDetails, params: any, interval: number, counts: any, retries: boolean}} props */
+function MapCard({task, params, interval, counts, retries}) {
+  const poll = useGet(`tasks/${task.id}/elements/map`, {from: params.first, count: params.count, retries}, interval), map = poll.data;
+  const openElement = async number => {
+    const page = retries && await get(`tasks/${task.id}/elements`, {select: number, retries}).catch(() => null); // The element's page reports errors.
+    navigate(taskHref(page?.elements?.[0]?.id ?? short(task.id) + '.' + number));
+  };
   const open = (first, n) => {
-    if (n === 1) return navigate(taskHref(short(task.id) + '.' + numberAt(map.shape, first)));
+    if (n === 1) return openElement(numberAt(map.shape, first));
     const size = Math.min(Math.max(n, minZoom), map.shape.count), start = Math.max(0, Math.min(first - Math.floor((size - n) / 2), map.shape.count - size));
     setFilter({first: start, count: size, select: `${numberAt(map.shape, first)}-${numberAt(map.shape, first + n - 1)}`});
   };
-  const parts = Object.fromEntries(elementParts(countsOf(task))), running = task.elements_running ?? 0;
+  const parts = Object.fromEntries(elementParts(counts)), running = task.elements_running ?? (retries ? sum(map?.states.running ?? []) : 0);
   const legend = [['done', parts.done, 'done'], ['failed', parts.failed, 'failed'], ['active', running, 'running'], ['waiting', parts.waiting - running, 'waiting'], ['closed', parts.closed, 'cancelled or skipped']];
   return html`<${Card} id="map" title=${plural(sum(Object.values(parts)), 'element')} tools=${html`<${Legend} items=${legend.map(([tone, n, text]) => n > 0 && [tone, `${count(n)} ${text}`])} />`}>
     ${!map ? html`<${Pending} poll=${poll} />` : html`<div class="padded">
@@ -60,10 +69,10 @@ function causeOf(element, failures) {
   return way ? excerpt(way.text ?? way.how).replaceAll('{}', () => element.value ?? number) : element.state !== 'done' && element.record?.error;
 }
 
-function Causes({poll}) {
-  const {data} = poll;
+function Causes({poll, run}) {
+  const data = poll.stale ? null : poll.data;
   const unknown = data && data.failed - sum((data.groups ?? []).slice(0, maxCauses).map(group => group.count));
-  return html`<${Card} id="causes" title="Failures by cause">${!data ? html`<${Pending} poll=${poll} />` : html`<>
+  return html`<${Card} id="causes" title=${'Failures by cause' + (run ? ' in run ' + short(run) : '')}>${!data ? html`<${Pending} poll=${poll} />` : html`<>
     <${Table} label="Failures by cause" rows=${(data.groups ?? []).slice(0, maxCauses)} empty="The causes are unavailable." columns=${[
       ['Count', group => count(group.count), 'number'],
       ['Cause', group => html`<div class="title"><span class="mono error wrap">${excerpt(group.text ?? '') || group.how}</span>
@@ -74,11 +83,11 @@ function Causes({poll}) {
   <//>`}<//>`;
 }
 
-function Elements({task, params, interval, causes}) {
-  const counts = countsOf(task), failures = failuresOf(counts);
+function Elements({task, params, interval, counts, retries, causes}) {
+  const failures = failuresOf(counts);
   // The table starts with the failed elements, but does not switch to them while the user is reading.
   const initial = useRef(failures > 0 ? 'failed' : 'all').current, chosen = params.select?.replaceAll(' ', '') || initial, select = chosen === 'all' ? '' : chosen;
-  const poll = usePoll([task.id, select, params.cursor].join(), signal => loadElements(task.id, {select, cursor: params.cursor, limit: pageSize}, signal), interval), {data} = poll;
+  const poll = usePoll([task.id, select, retries, params.cursor].join(), signal => loadElements(task.id, {select, retries, cursor: params.cursor, limit: pageSize}, signal), interval), {data} = poll;
   const has = field => data.elements.some(field), errorOf = e => causeOf(e, causes);
   return html`<${Card} id="elements">
     <div class="card-header">
@@ -87,7 +96,7 @@ function Elements({task, params, interval, causes}) {
       ]} />
       <div class="actions">
         <${Filter} name="select" label="Numbers: 7,10-20" />
-        <button disabled=${!data?.total} onClick=${() => download(`tasks/${task.id}/elements/csv`, {select}, `array-${short(task.id)}.csv`)}><${Icon} name="download" />Export CSV</button>
+        <button disabled=${!data?.total} onClick=${() => download(`tasks/${task.id}/elements/csv`, {select, retries}, `array-${short(task.id)}.csv`)}><${Icon} name="download" />Export CSV</button>
       </div>
     </div>
     ${!data ? html`<${Pending} poll=${poll} />` : html`<>
@@ -110,15 +119,31 @@ function Elements({task, params, interval, causes}) {
 
 const countsOf = task => task.elements ?? {[task.ended ? 'skipped' : 'left']: task.spec.array?.count ?? 0};
 
+// RunsNotice names the runs of a resumed array, and switches between all runs and one run.
+function RunsNotice({runs, retries}) {
+  const links = runs.map((id, i) => html`<>${i > 0 && ', '}<a href=${taskHref(id)}>${short(id)}</a><//>`);
+  return html`<${Notice} tone="retried">${retries ? 'This page merges the elements of the runs ' : 'This page shows one of the runs '}${links}.${' '}
+    <a href=${withParams({run: retries ? 'only' : '', select: '', cursor: ''})}>${retries ? 'Show only this run' : 'Merge all runs'}</a>
+  <//>`;
+}
+
 /** @param {{task: wire.OpsDetails, params: any}} props */
 export function JobArray({task, params}) {
-  const shared = {task, params, interval: task.ended ? 0 : 2000}, mayRead = owns(task.owner), {together, max_fails} = task.spec.array ?? {};
-  const hasCauses = mayRead && failuresOf(task.elements) > 0, causes = useGet(hasCauses ? `tasks/${task.id}/elements/failures` : null, {}, task.ended ? 0 : 5000);
+  const isPartial = task.spec.array?.chosen && (task.spec.retry_of || task.spec.retry_root);
+  const mayHaveRuns = isPartial || task.ended && task.state !== 'done';
+  const repaired = useGet(mayHaveRuns ? `tasks/${task.id}/retries/elements` : null, {}, task.ended ? 5000 : 2000).data;
+  const hasRuns = repaired?.runs.length > 1, retries = hasRuns && params.run !== 'only';
+  const counts = retries ? repaired.counts : countsOf(task), isFinished = retries ? repaired.state : task.ended, run = retries ? repaired.decider : task.id;
+  const shared = {task, params, counts, retries, interval: isFinished ? 0 : 2000}, mayRead = owns(task.owner), {together, max_fails} = task.spec.array ?? {};
+  const hasCauses = mayRead && failuresOf(counts) > 0, causes = useGet(hasCauses ? `tasks/${run}/elements/failures` : null, {}, isFinished ? 0 : 5000);
+  const view = retries ? repaired.runs.join() : ''; // Another run resets the cards.
   return html`<>
+    ${hasRuns && html`<${RunsNotice} runs=${repaired.runs} retries=${retries} />`}
+    ${repaired?.gone && html`<${Notice}>Elements may be missing, because the elements of the earlier run ${short(repaired.gone)} are not stored.<//>`}
     ${task.last?.error && html`<${Notice} tone="closed">${task.last.error}<//>`}
-    <${MapCard} ...${shared} />
-    ${hasCauses && html`<${Causes} poll=${causes} />`}
-    ${mayRead ? html`<${Elements} ...${shared} causes=${causes.data} />` : html`<${Private} owner=${task.owner} />`}
+    <${MapCard} key=${'map' + view} ...${shared} />
+    ${hasCauses && html`<${Causes} poll=${causes} run=${retries && run} />`}
+    ${mayRead ? html`<${Elements} key=${'table' + view} ...${shared} causes=${causes.data} />` : html`<${Private} owner=${task.owner} />`}
     <${Settings} task=${task} facts=${[['Concurrency limit', together], ['Stops after', max_fails && plural(max_fails, 'failure')]]} />
     <${Related} task=${task} />
   <//>`;

@@ -9,7 +9,7 @@ import {Output} from '../lib/output.js';
 import {useGet, usePoll} from '../lib/poll.js';
 import {href, navigate} from '../lib/router.js';
 import {Failure, MaskedResult, Private, usageFacts} from '../lib/task_parts.js';
-import {loadElements} from './array.js';
+import {loadElements, runOf} from './array.js';
 
 function Action({id, number, isFinished}) {
   const name = `element ${id}.${number}`, body = {select: [number]};
@@ -30,19 +30,22 @@ export function Element({id, element: number}) {
   const array = useGet('tasks/' + encodeURIComponent(id), {}, 0), task = array.data, mayRead = task && owns(task.owner);
   const poll = usePoll(mayRead ? id + '.' + number : null, signal => loadElements(task.id, {select: number, limit: 1}, signal));
   const element = poll.data?.elements[0], isFinished = element && !['waiting', 'running'].includes(element.state), record = element?.record;
+  const repaired = useGet(isFinished && element.state !== 'done' ? `tasks/${task.id}/elements` : null, {select: number, retries: true}, 0).data?.elements?.[0];
   const header = html`<${Header} title=${`Element ${short(id)}.${number}`} parents=${[['Arrays', href('arrays')], [task?.spec.name || 'Array ' + short(id), taskHref(id)]]} badge=${element && html`<${State} state=${element.state} />`}>
-    ${element && html`<${Action} id=${short(task.id)} number=${number} isFinished=${isFinished} />`}
+    ${element && html`<${Action} id=${runOf(element)} number=${number} isFinished=${isFinished} />`}
   <//>`;
   if (!element) {
     return html`<>${header}${task && !mayRead ? html`<${Private} owner=${task.owner} />` : poll.data ? html`<${Notice} tone="failed">The array has no element ${number}.<//>` : html`<${Pending} poll=${task ? poll : array} />`}<//>`;
   }
   return html`<>
     ${header}
+    ${repaired && repaired.id !== element.id && html`<${Notice} tone="retried">Another run has this element’s current state: <a href=${taskHref(repaired.id)}>element ${repaired.id}</a>.<//>`}
+    ${runOf(element) !== String(short(task.id)) && html`<${Notice} tone="retried">This run reuses <a href=${taskHref(element.id)}>element ${element.id}</a>.<//>`}
     ${poll.data.warning && html`<${Notice}>${poll.data.warning}<//>`}
     ${record?.warning && html`<${Notice}>${record.warning}<//>`}
-    <${Failure} attempt=${record} />
+    <${Failure} attempt=${record} id=${task.id} />
     <div class="columns">
-      <div>${record ? html`<${Output} id=${task.id} element=${number} version=${record.ended} />` : html`<${Notice} tone="waiting">${isFinished ? 'No worker has output of this element.' : 'The output appears when the element has finished.'}<//>`}</div>
+      <div>${record ? html`<${Output} id=${runOf(element)} element=${number} version=${record.ended} />` : html`<${Notice} tone="waiting">${isFinished ? 'No worker has output of this element.' : 'The output appears when the element has finished.'}<//>`}</div>
       <div>
         <${Card} title="Details" padded><${Facts} items=${[
           ['Value', element.value && html`<span class="mono">${element.value}</span>`], ['Exit code', element.exit !== undefined && String(element.exit)],

@@ -79,7 +79,7 @@ function PlainTask({task, params}) {
       ['Progress', progress?.at && html`<><${Meter} used=${progress.part} total=${1} format=${percent} /> ${progress.text}<//>`]]
     : [['Exit code', task.exit !== undefined && String(task.exit)], ...usageFacts(last, task.spec.needs), ['Next attempt', task.next && dateTime(task.next)]];
   return html`<>
-    ${!current && html`<${Failure} attempt=${last} />`}
+    ${!current && html`<${Failure} attempt=${last} id=${task.id} />`}
     ${last.warning && html`<${Notice}>${last.warning}<//>`}
     <div class="columns">
       <div>

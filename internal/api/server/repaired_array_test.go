@@ -1,0 +1,79 @@
+package server
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/task"
+)
+
+func (f *fixture) expectWarning(part, line string) {
+	f.t.Helper()
+	r := f.open("alice", line, "")
+	defer r.Body.Close()
+	if got := r.Header.Get(api.WarningHeader); r.StatusCode != 200 || !strings.Contains(got, part) {
+		f.t.Errorf("%s: got status %d and the warning %q, want %q", line, r.StatusCode, got, part)
+	}
+}
+
+func TestLongRoutesMergeTheRunsOfAnArray(t *testing.T) {
+	t.Parallel()
+	f := newFixtureWithStore(t, "")
+	w, c := f.register(`{"name":"r","handlers":["remote","alert"],"ttl":"1h"}`), f.client("alice")
+	first := f.submit("alice", `{"handler":"remote","values":["a","b","c"],"on-failure-handler":"alert"}`)
+	for range 3 {
+		if j := w.next(); *j.Index == 2 {
+			w.report(j, `"outcome":"failed","error":"corrupt"`)
+		} else {
+			w.report(j, `"outcome":"done","result":"reused"`)
+		}
+	}
+	hook := w.next()
+	if hook.Env["MW_ENDED_ITEM"] != "b" || !strings.Contains(hook.Env["MW_ENDED_ERROR"], "corrupt") {
+		t.Errorf("the hook received %v", hook.Env)
+	}
+	w.report(hook, `"outcome":"done"`)
+
+	second := must(c.Resume(t.Context(), first, retries.Changes{}))[0].As.ID
+	w.report(w.next(), `"outcome":"done","result":"repaired"`)
+	must(c.Wait(t.Context(), ops.Ref{ID: second}))
+	for _, id := range []task.ID{first, second} {
+		get := "GET /v1/tasks/" + id.Short()
+		f.expect(200, `"done":3`, "alice", get+"/retries/elements?spans=true", "")
+		f.expect(200, `"done":[1,1,1]`, "alice", get+"/elements/map?retries=true", "")
+		f.expect(200, `"total":3`, "alice", get+"/elements?retries=true&select=done", "")
+		for i, run := range []task.ID{first, second, first} {
+			f.expect(200, fmt.Sprintf(`"%s.%d"`, run.Short(), i+1), "alice", fmt.Sprintf("%s/elements?retries=true&limit=1&cursor=%d", get, i), "")
+		}
+		f.expect(200, "reused", "alice", get+"/elements/csv?retries=true", "")
+		f.expect(200, "repaired", "alice", get+"/elements/csv?retries=true", "")
+		f.expect(200, `"state":"done"`, "alice", get+"/elements?select=1", "")
+		f.expect(200, "reused", "alice", "POST /v1/tasks/"+id.Short()+"/elements/results", `{"select":["1"]}`)
+		f.expectWarning("retries=true", get+"/elements/csv")
+	}
+}
+
+func TestLongReadersOfMaskedResultsAreWarned(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.expect(204, "", "alice", "PUT /v1/secrets/KEY", `{"value":"postgres"}`)
+	w := f.register(`{"name":"r","handlers":["remote"],"ttl":"1h"}`)
+	for route, fields := range map[string]string{"/result": "", "/elements/csv": `,"array":"1-2"`} {
+		id := f.run("alice", `{"run":"echo $KEY > $MW_RESULT","secret":{"KEY":"KEY"}`+fields+`}`)
+		f.expectWarning(attempts.MaskedResultWarning, "GET /v1/tasks/"+id.Short()+route)
+
+		after := `"after":"` + id.Short() + `"}`
+		f.expect(200, "in place of the value of a secret", "alice", "GET /v1/tasks/"+f.run("alice", `{"run":"true",`+after).Short(), "")
+		f.submit("alice", `{"handler":"remote",`+after)
+		j := w.next()
+		if !j.After[0].ResultMasked {
+			t.Errorf("the remote job received %+v", j.After)
+		}
+		w.report(j, `"outcome":"done"`)
+	}
+}

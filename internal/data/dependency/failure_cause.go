@@ -1,0 +1,107 @@
+package dependency
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+const (
+	maxAlertItems = 5
+	maxAlertText  = 500              // characters of one item or error
+	alertPatience = 15 * time.Second // how long the search for details may delay a hook
+)
+
+// A Cause describes to a hook why its task failed.
+type Cause struct {
+	Step, Item, Message string
+	Elements            []string // one line for each of the first failed elements
+
+	Task    task.ID // the failed step of a workflow, or else the task itself
+	Spec    task.Spec
+	Element *FailedElement // the first failed element, if that task is an array
+	Last    task.Attempt   // of that element, or else of that task
+}
+
+// FailureCause follows a failed workflow to its failed step, and an array to its failed elements. It omits
+// details that it cannot read, because an incomplete alert is better than no alert.
+func (d Reader) FailureCause(ctx context.Context, id task.ID, last task.Attempt) (c Cause) {
+	if last.Outcome == task.OutcomeDone {
+		return c
+	}
+	ctx, cancel := context.WithTimeout(ctx, alertPatience)
+	defer cancel()
+	if step := workflow.BlamedStep(last); step != "" {
+		if attempt, found, _ := LastAttempt(ctx, d.Tasks, step); found {
+			id, last = step, attempt
+		}
+	}
+	spec, _ := d.ReadSpec(ctx, id)
+	c.Task, c.Spec, c.Last = id, spec, last
+	c.Step, c.Message = alertText(spec.Step), failureMessage(id, last)
+	if len(last.Elements) == 0 {
+		return c
+	}
+	failed, _ := d.FailedElements(ctx, id, maxAlertItems)
+	for i, e := range failed {
+		item, message := alertText(e.Item), failureMessage(id, e.Last)
+		if i == 0 {
+			c.Item, c.Message, c.Element, c.Last = item, message, &e, e.Last
+		}
+		c.Elements = append(c.Elements, fmt.Sprintf("item %s (%s.%d): %s", item, id.Short(), e.Number, message))
+	}
+	return c
+}
+
+// failureMessage describes how an attempt ended, followed by the last line of its stderr.
+func failureMessage(id task.ID, last task.Attempt) string {
+	last.Worker = ""
+	text := EndingText(id, last, true)
+	if output := strings.TrimSpace(string(last.Stderr)); output != "" {
+		// A traceback ends with the error.
+		if line := output[strings.LastIndexAny(output, "\r\n")+1:]; line != last.Error {
+			text += ": " + line
+		}
+	}
+	return alertText(text)
+}
+
+// alertText converts text to one short line that an environment variable can hold.
+func alertText(text string) string {
+	return fmt.Sprintf("%.*s", maxAlertText, strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, text))
+}
+
+// EndingText describes how a task ended, given the results of [LastAttempt].
+func EndingText(id task.ID, last task.Attempt, found bool) string {
+	switch {
+	case !found:
+		return "its record and output are no longer available"
+	case len(last.Elements) > 0:
+		c := array.ParseCounts(last.Elements)
+		return fmt.Sprintf("%d of %d elements succeeded and %d failed; see \"mw status %s\"", c.Done, c.All(), c.Failures(), id.Short())
+	case last.Outcome == "":
+		return "no attempt was recorded, so there is no output"
+	}
+	text := last.How()
+	if last.Worker != "" {
+		text += " on " + last.Worker
+	}
+	switch {
+	case last.Error != "":
+		text += ": " + last.Error
+	case last.Outcome == task.OutcomeLost:
+		text += ": the worker died, and the output was lost"
+	}
+	return text
+}

@@ -1,0 +1,24 @@
+"""The tasks of test_repairs.py."""
+
+from pathlib import Path
+
+import mwqueue as mw
+
+
+@mw.task(queue="repairs")
+def load(table: str, directory: Path) -> str:
+    if (directory / table).exists():
+        raise ValueError(f"{table} is corrupt")
+    return table.upper()
+
+
+@mw.task(queue="repairs")
+def note(directory: Path, text: str) -> str:
+    with (directory / "notes").open("a") as file:
+        file.write(text)
+    return text
+
+
+@mw.failure_hook
+def alert(failure: mw.Failure) -> None:
+    note(Path(mw.current_job().labels["directory"]), f"{failure.step} {failure.item!r} {failure.error.remote_type}")

@@ -1,0 +1,94 @@
+"""Resumed arrays, the rules of workflow steps, and alerts."""
+
+import subprocess
+
+import pytest
+import tasks
+from repair_tasks import alert, load, note
+from support import PATIENCE, eventually, run
+
+import mwqueue as mw
+from mwqueue.testing import find_mw
+
+
+@pytest.fixture(scope="module")
+def module_worker(mw_dev):
+    with mw_dev.worker("repair_tasks", "tasks", "-q", "repairs", "-c1") as worker:
+        yield worker
+
+
+@pytest.fixture
+def cluster(module_worker, mw_client):
+    return mw_client
+
+
+def notes(directory):
+    return eventually(lambda: (directory / "notes").exists() and (directory / "notes").read_text())
+
+
+def test_resumed_array_has_all_elements(cluster, mw_dev, tmp_path):
+    def command(*args):
+        return run(find_mw(), *args, env=mw_dev.env)
+
+    for table in "bd":
+        (tmp_path / table).touch()
+    runs = [load.map("abcde", directory=tmp_path)]
+    for table in "bd":
+        with pytest.raises(mw.TaskFailed, match=f"{table} is corrupt"):
+            runs[-1].result(PATIENCE)
+        (tmp_path / table).unlink()
+        runs.append(cluster.attach_array(command("resume", runs[-1].id).strip()))
+    for array in runs[2], runs[1], cluster.attach_array(runs[0].id, with_retries=True):
+        assert list(array) == array.result(PATIENCE) == list("ABCDE")
+        assert dict(array.as_completed()) == dict(enumerate("ABCDE"))
+        assert len(array) == 5 and array.done() and array.progress().text == "5 of 5"
+        for verb in "wait", "results":
+            assert command(verb, "--with-retries", f"{array.id}.1-4").count(" done") == 4
+    for verb in "status", "wait", "results":  # The last run has reused these elements.
+        assert command(verb, f"{runs[2].id}.1-2").count(" done") == 2
+    assert cluster.attach_array(runs[0].id).exception()
+
+
+def test_allowed_failure_and_finally(anywhere, tmp_path):
+    flow = mw.Workflow()
+    flow.add(note.options(finally_=True), tmp_path, "cleaned")
+    lint = flow.add(tasks.invert.options(queue="repairs", allow_failure=True), 0)
+    flow.add(note.options(after=lint), tmp_path, "built ")
+    output = flow.add(tasks.echo.options(queue="repairs"), lint.output)
+    handle = flow.submit()
+    handle.result(PATIENCE)
+    assert notes(tmp_path) == "built cleaned" and handle[output].result() is None
+
+
+def test_conditions(cluster, tmp_path):
+    flow = mw.Workflow()
+    mode = flow.add(tasks.echo.options(queue="repairs", name="mode"), "full")
+    for branch in "full", "delta":
+        flow.add(note.options(after=mode, if_=f'fromJSON(steps.mode.result) == "{branch}"'), tmp_path, branch)
+    flow.add(note.options(after=flow.command("exit 99", skip_on=99)), tmp_path, "skipped")
+    flow.submit().result(PATIENCE)
+    assert notes(tmp_path) == "full"
+    with mw.inline(), pytest.raises(mw.Error, match="if_"):
+        flow.submit()
+
+
+@pytest.mark.parametrize("fans_out", [False, True])
+def test_hook_receives_step_item_and_error(anywhere, tmp_path, fans_out):
+    flow = mw.Workflow(on_failure=alert, labels={"directory": str(tmp_path)})
+    items = flow.add(tasks.echo.options(queue="repairs"), [1, 0]).output if fans_out else [1, 0]
+    flow.map(tasks.invert.options(queue="repairs"), items)
+    flow.submit()
+    assert notes(tmp_path) == "invert 0 ZeroDivisionError"
+
+
+def test_masked_results_warn_their_readers(cluster, mw_dev):
+    run(find_mw(), "secret", "set", "table", input="postgres", env=mw_dev.env)
+    flow, echo = mw.Workflow(), tasks.echo.options(queue="repairs")
+    source = flow.map(echo.options(secrets={"KEY": "table"}), ["users", "postgres_orders"])
+    reader = flow.add(echo, source.output)
+    handle = flow.submit()
+    assert handle[reader].result(PATIENCE) == ["users", "***_orders"]
+    assert "value of a secret" in handle[reader].logs("stderr")
+    for elements, warns in ("", True), (".1", False), (".2", True):
+        wait = subprocess.run([find_mw(), "wait", handle[source].id + elements], env=mw_dev.env, capture_output=True)
+        assert (b"masked results: 1" in wait.stderr) == warns
