@@ -814,3 +814,34 @@ func ExampleAfterEach() {
 	fmt.Println(sums, err)
 	// Output: [20 41 62] <nil>
 }
+
+// A workflow can branch, tolerate a failure, and always clean up.
+func ExampleIf() {
+	stage := mw.Define[string, int]("stage")
+	w := mw.NewWorkflow("load")
+	stage.Step(w, "lint", "lint", mw.AllowFailure())
+	stage.Step(w, "count", "count", mw.After("lint"))
+	stage.Step(w, "reindex", "reindex", mw.After("count"), mw.If("int(steps.count.result) > 1000"))
+	stage.Step(w, "publish", "publish", mw.AfterAny("reindex"))
+	stage.Step(w, "clean", "clean", mw.Finally())
+
+	mux := mw.NewMux()
+	stage.Handle(mux, func(_ context.Context, name string) (int, error) {
+		fmt.Println(name)
+		return 12, nil
+	})
+	defer serve(mux)()
+
+	ctx := context.Background()
+	run, err := w.Submit(ctx, client)
+	if err == nil {
+		err = run.Wait(ctx)
+	}
+	fmt.Println(err)
+	// Output:
+	// lint
+	// count
+	// publish
+	// clean
+	// <nil>
+}
