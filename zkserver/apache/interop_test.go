@@ -37,9 +37,9 @@ type znodeView struct {
 // it is running. It then exports the tree to a new Apache ZooKeeper. After each step, clients must
 // see the same tree.
 func TestInteropImportExportRoundTrip(t *testing.T) {
-	reference.Need(t)
+	reference.Interop(t)
 	from := t.TempDir()
-	first := reference.Start(t, "dataDir="+from, "snapCount=20000")
+	first := reference.Start(t, reference.Version39, "dataDir="+from, "snapCount=20000")
 	c := dial(t, first.Addr())
 	populate(t, c)
 	want := readTree(t, c)
@@ -79,7 +79,7 @@ func TestInteropImportExportRoundTrip(t *testing.T) {
 	if _, err := apache.Write(back, apache.FromTree(tree, tree.LastZxid())); err != nil {
 		t.Fatal(err)
 	}
-	second := reference.Start(t, "dataDir="+back)
+	second := reference.Start(t, reference.Version39, "dataDir="+back)
 	existing := dial(t, second.Addr())
 	compare(t, "exported", readTree(t, existing), want)
 	checkSequences(t, existing)
@@ -124,7 +124,7 @@ func populate(t *testing.T, c *client.Client) {
 				if i%2 == 0 {
 					flags, name = wire.FlagSequential, path+"/s-"
 				}
-				ops = append(ops, wire.MultiOp{Op: wire.OpCreate, Request: &wire.CreateRequest{
+				ops = append(ops, wire.MultiOp{Op: wire.OpCreate2, Request: &wire.CreateRequest{
 					Path: name, Data: []byte(name), ACL: acl, Flags: flags}})
 			}
 			_, err := c.Multi(ctx, ops...)

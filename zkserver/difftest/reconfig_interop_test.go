@@ -58,12 +58,12 @@ var noQuorum = reconfigCase{joining: "server.4=127.0.0.1:31:32;33,server.5=127.0
 // three members. The random streams from [Generate] cover the default, in which reconfig is
 // disabled.
 func TestInteropReconfigMatchesApache(t *testing.T) {
-	reference.Need(t)
+	reference.Interop(t)
 	t.Parallel()
 	ours := zktest.NewEnsemble(t, 3, func(c *zkserver.Config) {
 		c.ReconfigEnabled, c.SuperDigest = true, reference.SuperDigest
 	})
-	theirs := reference.StartEnsemble(t, 3, "reconfigEnabled=true")
+	theirs := reference.StartEnsemble(t, 3, reference.Version39, "reconfigEnabled=true")
 	var their, our [2]*reconfigClient
 	for i := range their {
 		their[i], our[i] = apacheReconfigClient(t, theirs), mwReconfigClient(t, ours)
@@ -158,7 +158,7 @@ func awaitOutstanding(s *reference.Server, n int) {
 // With standaloneEnabled=false, an observer can join a single member, and one of two members can
 // leave.
 func TestInteropOneVoterIsEnoughWithoutStandalone(t *testing.T) {
-	reference.Need(t)
+	reference.Interop(t)
 	t.Parallel()
 	const observer = "server.3=127.0.0.1:31:32:observer;127.0.0.1:33"
 	for _, test := range []struct {
@@ -172,7 +172,7 @@ func TestInteropOneVoterIsEnoughWithoutStandalone(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			theirs := reference.StartEnsemble(t, test.members, "reconfigEnabled=true", "standaloneEnabled=false")
+			theirs := reference.StartEnsemble(t, test.members, reference.Version39, "reconfigEnabled=true", "standaloneEnabled=false")
 			ours := zktest.NewEnsemble(t, test.members, func(c *zkserver.Config) {
 				c.ReconfigEnabled, c.SuperDigest, c.OneVoter = true, reference.SuperDigest, true
 			})

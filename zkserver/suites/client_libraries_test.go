@@ -58,7 +58,7 @@ func TestInteropSuites(t *testing.T) {
 }
 
 // compare runs the command against both servers concurrently. The checks are timing-sensitive, so
-// the test fails only if the results differ in four consecutive attempts.
+// the test fails only if a check fails in four consecutive attempts.
 func compare(t *testing.T, command []string, reference, ours string) {
 	var differ []string
 	for try := range 4 {
@@ -73,6 +73,11 @@ func compare(t *testing.T, command []string, reference, ours string) {
 		differ = theirs.differ(our)
 		if len(theirs.names) == 0 {
 			differ = append(differ, "no check ran on Apache ZooKeeper:\n"+theirs.raw)
+		}
+		for name, reason := range our.reasons {
+			if theirs.reasons[name] != "" {
+				differ = append(differ, fmt.Sprintf("%s fails on both servers; on ours %s", name, reason))
+			}
 		}
 		if len(differ) == 0 {
 			return

@@ -2,8 +2,8 @@
 // Apache ZooKeeper. This package is part of mw's implementation and is not meant for users. Its
 // exported names are kept for compatibility.
 //
-// Each program in testdata runs a list of checks and prints their results. Every check must have
-// the same result on both servers.
+// Each program in testdata runs a list of checks and prints their results. Every check must pass
+// on both servers. The client libraries from Debian are for ZooKeeper 3.8; the server is 3.9.4.
 //
 //	kazoo    Python: Debian's python3-kazoo
 //	curator  Java: Debian's libcurator-recipes-java, and Apache's Java client

@@ -255,9 +255,11 @@ public class Suite {
             event(events, EventType.NodeChildrenChanged, root);
             same(events.size(), 0);
         });
-        checks.put("persistentWatches", (c, root) -> {
-            c.create().creatingParentsIfNeeded().forPath(root);
+        checks.put("persistentWatches", (c, parent) -> {
             for (boolean recursive : new boolean[] {false, true}) {
+                // Closing a watcher leaves its watch on the server. On the same path, the 3.8 client
+                // would pass that watch's child events to the recursive watcher (ZOOKEEPER-4475).
+                String root = c.create().creatingParentsIfNeeded().forPath(parent + "/" + recursive);
                 BlockingQueue<WatchedEvent> events = new LinkedBlockingQueue<>();
                 try (PersistentWatcher w = new PersistentWatcher(c, root, recursive)) {
                     CountDownLatch set = new CountDownLatch(1);
