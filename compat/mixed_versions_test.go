@@ -223,6 +223,10 @@ func testRollingUpgrade(t *testing.T, released string) {
 	}
 	awaitDone(t, clients[0], ids)
 	awaitDone(t, clients[1], ids)
+	await(t, "election ports in the member list", func() bool {
+		config, _ := try(t, clients[0], "zk", "get", "/zookeeper/config")
+		return strings.Contains(config, ":65103:participant")
+	})
 }
 
 // A master of release a6edfd5 would ignore a task's required capabilities, so the client must

@@ -292,7 +292,7 @@ func TestFourLetterWordsReportMemberRoles(t *testing.T) {
 	if follower == leader {
 		follower = e.Servers()[1]
 	}
-	port := `127\.0\.0\.1:\d+:participant\n`
+	port := `127\.0\.0\.1:\d+:6\d{4}:participant\n`
 	tests := []struct {
 		of    *zktest.Server
 		word  string

@@ -204,7 +204,7 @@ func isWildcard(address string) bool {
 func (e *Ensemble) list() []ensemble.Member {
 	var list []ensemble.Member
 	for _, m := range e.Members {
-		list = append(list, serverlist.Entry(m))
+		list = append(list, serverlist.Entry(m).WithElectionPort())
 	}
 	return list
 }

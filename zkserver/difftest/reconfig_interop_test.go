@@ -126,7 +126,7 @@ func apacheReconfigClient(t *testing.T, e *reference.Ensemble) *reconfigClient {
 func mwReconfigClient(t *testing.T, e *zktest.Ensemble) *reconfigClient {
 	leader := e.Leader()
 	return newReconfigClient(t, leader.Addr(), slices.Index(e.Servers(), leader)+1, func(line string, number int) string {
-		return strings.Replace(line, ":participant", fmt.Sprintf(":%d:participant;%s", 10+number, e.Addrs()[number-1]), 1)
+		return line + ";" + e.Addrs()[number-1]
 	})
 }
 

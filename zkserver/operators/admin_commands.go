@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"math"
 	"strconv"
-	"strings"
 	"time"
 )
 
@@ -20,6 +19,8 @@ type command struct {
 	// standaloneError is the error that the command returns on a standalone server. It is empty if
 	// the command does not need an ensemble.
 	standaloneError string
+
+	always bool // the command also works while the server is not serving requests
 }
 
 var commands = []command{
@@ -28,7 +29,7 @@ var commands = []command{
 	{name: "connections", aliases: []string{"cons"}, need: NeedConns, run: connections},
 	{name: "dirs", need: NeedSizes, run: dirs},
 	{name: "dump", need: NeedSessions, run: dump},
-	{name: "environment", aliases: []string{"env", "envi"}, need: NeedEnv, run: environment},
+	{name: "environment", aliases: []string{"env", "envi"}, need: NeedEnv, run: environment, always: true},
 	{name: "hash", run: constant(field{"digests", []int{}})},
 	{name: "initial_configuration", aliases: []string{"icfg"}, run: initialConfiguration},
 	{name: "is_read_only", aliases: []string{"isro"}, run: readOnly},
@@ -36,12 +37,12 @@ var commands = []command{
 	{name: "leader", aliases: []string{"lead"}, run: leader, standaloneError: "server is not initialized"},
 	{name: "monitor", aliases: []string{"mntr"}, run: monitor},
 	{name: "observer_connection_stat_reset", aliases: []string{"orst"}, run: empty},
-	{name: "observers", aliases: []string{"obsr"}, run: constant(field{"synced_observers", 0}, field{"observers", []int{}})},
-	{name: "ruok", run: empty},
+	{name: "observers", aliases: []string{"obsr"}, run: observers},
+	{name: "ruok", run: empty, always: true},
 	{name: "server_stats", aliases: []string{"srvr"}, need: NeedSizes, run: serverStats},
 	{name: "stat_reset", aliases: []string{"srst"}, reset: Source.ResetServer, run: empty},
 	{name: "stats", aliases: []string{"stat"}, need: NeedConns | NeedSizes, run: stats},
-	{name: "system_properties", aliases: []string{"sysp"}, run: empty},
+	{name: "system_properties", aliases: []string{"sysp"}, run: empty, always: true},
 	{name: "voting_view", run: votingView},
 	{name: "watch_summary", aliases: []string{"wchs"}, run: watchSummary},
 	{name: "watches", aliases: []string{"wchc"}, need: NeedWatches, run: watchesOfSessions},
@@ -61,7 +62,22 @@ func init() {
 	}
 }
 
-// runCommand executes the named AdminServer command and returns its JSON response.
+// replacement returns what to use instead of a command that only Apache ZooKeeper has. It returns ""
+// for any other name.
+func replacement(name string) string {
+	switch name {
+	case "snapshot", "snap":
+		return "mw server backup"
+	case "restore", "rest":
+		return "mw server restore"
+	case "get_trace_mask", "gtmk", "set_trace_mask", "stmk":
+		return "--log-level"
+	}
+	return ""
+}
+
+// runCommand executes the named AdminServer command and returns its JSON response. As in Apache
+// ZooKeeper 3.9 (Commands.runCommand), its errors are reported in the response, with status 200.
 func runCommand(name string, src Source) object {
 	c, ok := commandByName[name]
 	if !ok {
@@ -71,7 +87,7 @@ func runCommand(name string, src Source) object {
 		c.reset(src)
 	}
 	r := src.Report(c.need)
-	if !r.Serving && c.name != "ruok" {
+	if !r.Serving && !c.always {
 		return object{{"command", c.name}, {"error", "This ZooKeeper instance is not currently serving requests"}}
 	}
 	if c.standaloneError != "" && r.Quorum == nil {
@@ -198,8 +214,8 @@ func monitor(r *Report) object {
 }
 
 func serverStats(r *Report) object {
-	sizes := object{{"last_buffer_size", r.LastOut}, {"min_buffer_size", r.MinOut}, {"max_buffer_size", r.MaxOut}}
-	return object{
+	sizes := bufferStats(Sizes{Last: r.LastOut, Min: r.MinOut, Max: r.MaxOut})
+	o := object{
 		{"version", r.Version},
 		{"read_only", r.ReadOnly},
 		{"server_stats", object{
@@ -223,8 +239,15 @@ func serverStats(r *Report) object {
 			{"non_mtlslocal_conn_count", 0},
 		}},
 		{"client_response", sizes},
-		{"node_count", r.Znodes},
 	}
+	if r.isLeader() {
+		o = append(o, field{"proposal_stats", bufferStats(r.Quorum.Proposals)})
+	}
+	return append(o, field{"node_count", r.Znodes})
+}
+
+func bufferStats(s Sizes) object {
+	return object{{"last_buffer_size", s.Last}, {"min_buffer_size", s.Min}, {"max_buffer_size", s.Max}}
 }
 
 func stats(r *Report) object {
@@ -290,30 +313,4 @@ func (o object) MarshalJSON() ([]byte, error) {
 	}
 	b.WriteByte('}')
 	return b.Bytes(), nil
-}
-
-// leader implements the AdminServer command "leader".
-func leader(r *Report) object {
-	return object{{"is_leader", r.isLeader()}, {"leader_id", r.Quorum.Leader}, {"leader_ip", r.Quorum.Host}}
-}
-
-// votingView implements the AdminServer command "voting_view".
-func votingView(r *Report) object {
-	members := object{}
-	if r.Quorum == nil {
-		return object{{"current_config", members}}
-	}
-	for _, line := range r.Quorum.Config {
-		name, spec, _ := strings.Cut(strings.TrimPrefix(line, "server."), "=")
-		members = append(members, field{name, spec})
-	}
-	return object{{"current_config", members}}
-}
-
-// zabState implements the AdminServer command "zabstate".
-func zabState(r *Report) object {
-	if r.Quorum == nil {
-		return object{{"voting", false}, {"zabstate", ""}}
-	}
-	return object{{"voting", r.Mode != "observer"}, {"zabstate", "broadcast"}}
 }

@@ -17,31 +17,41 @@ const maxRequests = 8
 // Handler serves the AdminServer's commands under path, for example /commands.
 func Handler(src Source, path string) http.Handler {
 	return httpguard.LimitRequests(maxRequests, http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-		name, below := strings.CutPrefix(q.URL.Path, path)
+		rest, below := strings.CutPrefix(q.URL.Path, path)
+		name := strings.TrimPrefix(rest, "/")
 		switch {
-		case !below || name != "" && name[0] != '/' || strings.Contains(strings.TrimPrefix(name, "/"), "/"):
+		case !below || rest != "" && rest[0] != '/' || strings.Contains(name, "/"):
 			http.NotFound(w, q)
+			return
+		case replacement(name) != "":
+			text := fmt.Sprintf("mw does not implement this command; use '%s' instead", replacement(name))
+			writeObject(w, http.StatusNotImplemented, object{{"command", name}, {"error", text}})
 			return
 		case q.Method != http.MethodGet && q.Method != http.MethodHead:
 			w.Header().Set("Allow", "GET, HEAD")
 			http.Error(w, "AdminServer commands require GET", http.StatusMethodNotAllowed)
 			return
 		}
-		if name = strings.TrimPrefix(name, "/"); name == "" {
+		if name == "" {
 			writeIndex(w, path)
 			return
 		}
 		if c := commandByName[name]; c != nil && c.reset != nil && !mayReset(w, q) {
 			return
 		}
-		b, err := json.MarshalIndent(runCommand(name, src), "", "  ")
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusInternalServerError)
-			return
-		}
-		w.Header().Set("Content-Type", "application/json")
-		w.Write(append(b, '\n'))
+		writeObject(w, http.StatusOK, runCommand(name, src))
 	}))
+}
+
+func writeObject(w http.ResponseWriter, status int, o object) {
+	b, err := json.MarshalIndent(o, "", "  ")
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	w.Write(append(b, '\n'))
 }
 
 // mayReset reports whether a request may reset statistics, and writes an error response if it may

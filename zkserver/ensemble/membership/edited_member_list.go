@@ -20,6 +20,8 @@ type FileList struct {
 
 	New  bool   // the file matched the current membership earlier, and has been edited since
 	seen string // State.ListVersion at the last Compare
+
+	seenMembers []Member // State.Members at the last Compare
 }
 
 // Compare compares the file's list with the ensemble's membership, and updates the New and
@@ -33,7 +35,12 @@ func (l *FileList) Compare(m *State) {
 	if len(m.Servers) == 0 || m.ListVersion == "" || m.ListVersion == l.seen {
 		return
 	}
-	same := m.describe(l.Members) == m.describe(m.Members())
+	members := m.Members()
+	if l.AgreedVersion == l.seen && onlyGainedElectionPorts(l.seenMembers, members) {
+		l.AgreedVersion = m.ListVersion
+	}
+	l.seenMembers = members
+	same := m.describe(l.Members) == m.describe(members)
 	if same && (l.seen == "" || l.New) {
 		l.AgreedVersion = m.ListVersion
 	}

@@ -237,6 +237,7 @@ func (p *Planner) countSilent(m *State, f Facts) {
 //   - A removed server is unresponsive and can be dropped.
 //   - An absent server has started and can become a member.
 //   - A member has lost its directory and rejoins as a new server.
+//   - A member's line lacks an election port: see addElectionPorts.
 func (p *Planner) automaticChange(m *State, f Facts) []Server {
 	if target := p.edited(m, f); target != nil {
 		return target
@@ -270,7 +271,7 @@ func (p *Planner) automaticChange(m *State, f Facts) []Server {
 		p.tried = s.Number
 		return replace(m.Servers, s)
 	}
-	return nil
+	return p.addElectionPorts(m, f)
 }
 
 // rotateAfter returns the servers in round-robin order, starting after the given member number.

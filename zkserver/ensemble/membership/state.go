@@ -14,7 +14,7 @@ type Member struct {
 	// Observer is true for a member that receives the log but does not vote.
 	Observer bool
 
-	// Spec is opaque data that the caller stores with the member.
+	// Spec is data that the caller stores with the member. Only [Member.WithElectionPort] interprets it.
 	Spec string
 }
 
