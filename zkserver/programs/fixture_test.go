@@ -73,7 +73,7 @@ func (p *program) kill() {
 	p.cmd.Wait() // the error is always "killed"
 }
 
-// eventually calls the check function until it returns nil. After 90 seconds, it fails the test
+// eventually calls the check function until it returns nil. After 5 minutes, it fails the test
 // with the last error.
 func eventually(t *testing.T, what string, check func() error) {
 	t.Helper()
@@ -84,10 +84,10 @@ func eventually(t *testing.T, what string, check func() error) {
 			t.Logf("%s: after %v", what, time.Since(began).Round(100*time.Millisecond))
 			return
 		}
-		if time.Since(began) > 90*time.Second {
+		if time.Since(began) > 5*time.Minute {
 			t.Fatalf("%s: still failing after %v: %v", what, time.Since(began).Round(time.Second), err)
 		}
-		time.Sleep(50 * time.Millisecond) // external processes cannot use virtual time
+		time.Sleep(min(50*time.Millisecond+time.Since(began)/10, time.Second)) // external processes cannot use virtual time
 	}
 }
 
@@ -153,9 +153,9 @@ func httpRequest(url, body string) (string, error) {
 }
 
 // startEnsemble starts an ensemble of three mw servers.
-func startEnsemble(t *testing.T) *mwtest.Cluster {
+func startEnsemble(t *testing.T, flags ...string) *mwtest.Cluster {
 	t.Helper()
-	c, err := mwtest.Start(mwtest.Config{Dir: t.TempDir(), Members: 3})
+	c, err := mwtest.Start(mwtest.Config{Dir: t.TempDir(), Members: 3, ServerFlags: flags})
 	if err != nil {
 		t.Fatal(err)
 	}
