@@ -51,7 +51,7 @@ func TestInteropFilesWithApacheZooKeeper(t *testing.T) {
 		addr := l.Addr().String()
 		l.Close() // the server binds this port next
 		_, port, _ := net.SplitHostPort(addr)
-		reference.Start(t, "secureClientPort="+port, "secureClientPortAddress=127.0.0.1",
+		reference.Start(t, reference.Version39, "secureClientPort="+port, "secureClientPortAddress=127.0.0.1",
 			"serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory",
 			"ssl.keyStore.location="+server, "ssl.trustStore.location="+server, "ssl.clientAuth=need")
 		for _, worker := range []*access.File{oldWorker, newWorker} {

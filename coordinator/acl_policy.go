@@ -205,10 +205,10 @@ func (m *accessManager) follow(ctx context.Context) error {
 		pause := Backoff{Most: minBackoff}
 		for {
 			var again <-chan time.Time
-			if changed == nil || err != nil {
-				again = time.After(jitter(accessPollInterval))
-			} else if m.acls.table.Load().unreadable {
+			if m.acls.table.Load().unreadable {
 				again = time.After(jitter(accessRetryInterval))
+			} else if changed == nil || err != nil {
+				again = time.After(jitter(accessPollInterval))
 			}
 			select {
 			case <-changed:
@@ -250,7 +250,7 @@ func (m *accessManager) ensure(ctx context.Context) error {
 	if m.identities == nil || m.acls.enforced() {
 		return nil
 	}
-	if _, exists, err := m.reader.exists(ctx, task.TasksPath); err != nil {
+	if exists, err := m.reader.readOne(ctx, ReadExists(task.TasksPath)).exists(); err != nil {
 		return err
 	} else if exists {
 		return m.reload(ctx) // The queue exists, but may have been created after this session first read /access.

@@ -10,6 +10,7 @@ import (
 	"github.com/go-zookeeper/zk"
 
 	"github.com/mwqueue/mw/coordinator/zkconn"
+	"github.com/mwqueue/mw/task"
 )
 
 // A Read describes one read in a batch; see [Session.ReadEach].
@@ -93,6 +94,8 @@ type reader struct {
 	root  chrootPath
 	acls  *aclPolicy
 	batch batchSizer
+
+	counter counterCache
 }
 
 // readEach implements [Session.ReadEach].
@@ -111,6 +114,9 @@ func (rd *reader) readEach(ctx context.Context, reads []Read) []Got {
 		next += n
 	}
 	for i := range all {
+		if reads[i] == ReadData(task.TasksPath) && all[i].Err == nil {
+			rd.counter.observe(rd.tr, all[i].Stat)
+		}
 		all[i].Err = rd.wrapError(reads[i], all[i].Err)
 	}
 	return all
@@ -127,9 +133,13 @@ func (rd *reader) exists(ctx context.Context, path string) (Stat, bool, error) {
 	return got.Stat, got.Err == nil, got.Err
 }
 
+// existsAbs reports whether a znode exists, even if the session may not read it. abs includes the chroot.
 func (rd *reader) existsAbs(ctx context.Context, abs string) (bool, error) {
 	return libRead(ctx, rd.tr, func(conn *zk.Conn) (bool, error) {
 		exists, _, err := conn.Exists(abs)
+		if errors.Is(err, zk.ErrNoAuth) { // ZooKeeper 3.9 checks the ACL of an existing znode
+			return true, nil
+		}
 		return exists, err
 	})
 }

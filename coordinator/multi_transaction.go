@@ -199,6 +199,9 @@ func (w *writer) multi(ctx context.Context, ops []Op) (multiReply, error) {
 			}
 		}
 	})
+	if refused == nil {
+		refused = w.guardTaskCounter(ctx, ops)
+	}
 	if refused != nil {
 		return multiReply{}, fmt.Errorf("multi: %w", refused)
 	}
@@ -369,7 +372,7 @@ func (w *writer) createIfMissing(ctx context.Context, abs string, data []byte, a
 			// The znode may exist despite the permission error: another client may have just
 			// created it and restricted its parent. The server reports ErrNodeExists only to
 			// clients that are permitted to create the znode.
-			if exists, existsErr := w.reader.existsAbs(ctx, abs); exists || existsErr != nil && !errors.Is(existsErr, ErrNoAuth) {
+			if exists, existsErr := w.reader.existsAbs(ctx, abs); exists || existsErr != nil {
 				return existsErr
 			}
 			return err

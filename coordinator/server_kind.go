@@ -6,11 +6,15 @@ import "context"
 // -2147483648. That holds for mw's server, which is recognized by its protocol extensions. On Apache
 // ZooKeeper 3.6 and later, a counter stays at 2147483647.
 func (s *Session) WrapsSequence(ctx context.Context) (bool, error) {
+	return s.reader.wrapsSequence(ctx)
+}
+
+func (rd *reader) wrapsSequence(ctx context.Context) (bool, error) {
 	for {
-		if wraps, ok := s.awaits.tr.dialer.KeepsAwaits(ctx); ok {
+		if wraps, ok := rd.tr.dialer.KeepsAwaits(ctx); ok {
 			return wraps, nil
 		}
-		if _, _, err := s.Exists(ctx, "/"); err != nil { // waits for a connection
+		if _, err := rd.readOne(ctx, ReadExists("/")).exists(); err != nil { // waits for a connection
 			return false, err
 		}
 	}

@@ -179,6 +179,8 @@ func (aw *awaiter) watchUntilExists(ctx context.Context, path string) error {
 		case aw.tr.life.ended(ctx):
 			aw.reader.unwatch(path)
 			return fmt.Errorf("await %s: %w", path, aw.tr.life.cause(ctx))
+		case errors.Is(err, ErrNoAuth): // only an existing znode has an ACL
+			return nil
 		case err != nil:
 			aw.tr.log.Warn().Str("path", path).Err(err).Msg("cannot read path, retrying")
 			_ = pause.Wait(ctx)

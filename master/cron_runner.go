@@ -232,9 +232,9 @@ func (c *cronRunner) findByZxid(ctx context.Context, zxid int64) (task.ID, error
 		middle := len(ids) / 2
 		stat, exists, err := c.s.Exists(ctx, task.Path(ids[middle]))
 		switch {
-		case err != nil:
+		case err != nil && !errors.Is(err, coordinator.ErrNoAuth):
 			return "", err
-		case !exists: // deleted since the listing
+		case !exists: // deleted since the listing, or hand-made and unreadable
 			ids = append(ids[:middle], ids[middle+1:]...)
 		case stat.Czxid == zxid:
 			return ids[middle], nil
@@ -272,13 +272,16 @@ func (c *cronRunner) endOfRuns(ctx context.Context, runs []task.ID) (last time.T
 }
 
 // endOf returns when a task finished, or the zero time if it has not. A deleted task counts as
-// finished long ago.
+// finished long ago, and so does a task with an unreadable status.
 func (c *cronRunner) endOf(ctx context.Context, id task.ID) (time.Time, error) {
 	stat, exists, err := c.s.Exists(ctx, task.StatusPath(id))
+	if errors.Is(err, coordinator.ErrNoAuth) {
+		return time.Unix(0, 0), nil
+	}
 	if err != nil || exists {
 		return stat.Ctime, err
 	}
-	_, exists, err = c.s.Exists(ctx, task.Path(id))
+	exists, err = lookup.Exists(ctx, c.s, task.Path(id))
 	if err != nil || exists {
 		return time.Time{}, err
 	}

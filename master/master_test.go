@@ -337,6 +337,20 @@ func TestUnreadableStatusEndsTask(t *testing.T) {
 	})
 }
 
+// A finished task is deleted after the retention time even if the master may not read it.
+func TestUnreadableTaskIsDeleted(t *testing.T) {
+	q := newCluster(t)
+	conn, _, err := zk.Connect(q.cfg.Servers, 30*time.Second, zk.WithLogInfo(false))
+	q.must(err)
+	defer conn.Close()
+	_, err = conn.Create(q.cfg.Chroot+task.PathPrefix, []byte("cmd"), zk.FlagSequence, zk.WorldACL(zk.PermAll&^zk.PermRead))
+	q.must(err)
+	_, err = q.s.Create(t.Context(), task.StatusPath(task.Seq(0).TaskID()), []byte("done"), coordinator.Persistent)
+	q.must(err)
+	q.leads(q.master(func(c *master.Config) { c.Retention = time.Millisecond }))
+	q.children(task.TasksPath, 0)
+}
+
 // The worker's list under /assign is created late, and one task's znode is deleted.
 func TestRejectedMoveDoesNotFailBatch(t *testing.T) {
 	q := newCluster(t)

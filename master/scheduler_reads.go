@@ -11,6 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/master/keys"
 	"github.com/mwqueue/mw/task"
@@ -207,6 +208,9 @@ func (r reader) statusOf(ctx context.Context, id task.ID, got coordinator.Got) (
 	if errors.Is(got.Err, coordinator.ErrNoAuth) { // a hand-made, unreadable status still ends the task
 		got.Stat, _, got.Err = r.s.Exists(ctx, task.StatusPath(id))
 	}
+	if errors.Is(got.Err, coordinator.ErrNoAuth) { // ZooKeeper 3.9 hides the Stat too
+		got.Stat.Ctime, got.Err = time.Now(), nil
+	}
 	parseStatus(&got, &a)
 	return a
 }
@@ -377,7 +381,7 @@ func (r reader) deleteAttempts(ctx context.Context, id task.ID, numbers []int) {
 // znode, so it may have moved to the history. That move is atomic: a task that has left /tasks this
 // way is already in the history.
 func (r reader) dependency(ctx context.Context, id task.ID) board.Answer {
-	_, exists, err := r.s.Exists(ctx, task.Path(id))
+	exists, err := lookup.Exists(ctx, r.s, task.Path(id))
 	if err != nil || exists {
 		return board.Answer{Err: err}
 	}

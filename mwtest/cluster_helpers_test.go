@@ -253,7 +253,7 @@ func (g *oldRelease) restartMaster(t *testing.T) {
 func startApache(t *testing.T) string {
 	t.Helper()
 	reference.Need(t)
-	return reference.Start(t, "forceSync=yes").Addr()
+	return reference.Start(t, reference.Version39, "forceSync=yes").Addr()
 }
 
 // onBothServers runs a test against mw's server and against Apache ZooKeeper.

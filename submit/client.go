@@ -168,6 +168,9 @@ func (c *Client) checkChroot(ctx context.Context, s *coordinator.Session) error 
 		return err
 	}
 	_, exists, err := s.Exists(ctx, "/")
+	if errors.Is(err, coordinator.ErrNoAuth) { // only an existing znode has an ACL
+		exists, err = true, nil
+	}
 	if err != nil {
 		return err
 	}

@@ -50,7 +50,7 @@ func (sub *submission) passTakenNumbers(ctx context.Context, s *coordinator.Sess
 		}
 		n := 0
 		for i, got := range taskstore.Stats(ctx, s, idsFrom(next, maxSkips)...) {
-			if got.Err == nil {
+			if got.Err == nil || errors.Is(got.Err, coordinator.ErrNoAuth) {
 				n = i + 1
 			}
 		}

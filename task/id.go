@@ -168,11 +168,11 @@ func NextSeq(cversion int32, children int, near Seq) Seq {
 // NextTaskSeq returns the number of the next task, based on the data and the Stat of /tasks. It
 // takes the highest bit from [Keyed].Below, which the master keeps shortly behind the counter.
 func NextTaskSeq(data []byte, cversion int32, children int) Seq {
+	const slack = 1 << 20 // tolerates a record that is slightly ahead of the counter
 	below := ParseKeyed(data).Below
-	if below == 0 {
+	if below < slack { // with an old record, the numbers just below 2³¹ must not look like numbers just below 0
 		return nextLow(cversion, children)
 	}
-	const slack = 1 << 20 // tolerates a record that is slightly ahead of the counter
 	return NextSeq(cversion, children, below+1<<30-slack)
 }
 

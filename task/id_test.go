@@ -173,9 +173,15 @@ func TestNextTaskSeq(t *testing.T) {
 	for _, next := range []Seq{0, 5, 1 << 30, 1<<31 - 1, 1 << 31, 3 << 30, 1<<32 - 1} {
 		st := statAfter(uint32(next), int(uint32(next)-3))
 		for _, lag := range []Seq{0, 1, 10_000, 3 << 29, 1<<32 - 7} {
+			if next == 1<<32-1 && lag == 1<<32-7 {
+				lag = 7 // a record that is ahead across 0 looks the same as the old record below
+			}
 			if got := NextTaskSeq(Keyed{Below: next - lag}.Encode(), st.cversion, st.children); got != next {
 				t.Errorf("NextTaskSeq = %d, want %d, with a record %d behind", got, next, lag)
 			}
+		}
+		if got := NextTaskSeq(Keyed{Below: 6}.Encode(), st.cversion, st.children); got != next%(1<<31) {
+			t.Errorf("NextTaskSeq = %d, want %d, with an old record", got, next%(1<<31))
 		}
 		if got := NextTaskSeq(nil, st.cversion, st.children); got != next%(1<<31) {
 			t.Errorf("NextTaskSeq = %d, want %d, without a record", got, next%(1<<31))

@@ -19,6 +19,7 @@ import (
 	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/record/secret"
 	"github.com/mwqueue/mw/mwtest"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/reference"
@@ -37,6 +38,7 @@ var roleActions = []struct {
 	{"list tasks, workers and queues", task.RoleViewer, "ps", ""},
 	{"inspect a task", task.RoleViewer, "status 0", ""},
 	{"read output", task.RoleViewer, "logs 0", ""},
+	{"list tasks, workers and queues", task.RoleViewer, "secret ls", ""},
 	{"submit", task.RoleClient, "submit --detach true", ""},
 	{"cancel", task.RoleClient, "cancel --name ROLE-cancel", ""},
 	{"hold and release", task.RoleClient, "release --name ROLE-release", ""},
@@ -228,6 +230,7 @@ func (r *roleTest) prepare() {
 		}
 	}
 	create("/assign/nobody")
+	create(secret.Path("", "unreadable"))
 	tasks := "tasks:\n"
 	for _, role := range append(task.Roles(), 0) {
 		name := role.String()
@@ -347,13 +350,13 @@ func TestInteropRolesOnApacheZooKeeper(t *testing.T) {
 			r := &roleTest{TB: t, dir: t.TempDir()}
 			r.issue(identity)
 			if identity == access.Digest {
-				r.plain = reference.Start(t).Addr()
+				r.plain = reference.Start(t, reference.Version39).Addr()
 				r.servers = r.plain
 			} else {
 				r.servers = reference.FreeAddr(t)
 				_, port, _ := net.SplitHostPort(r.servers)
 				file := filepath.Join(r.dir, "server.access")
-				r.plain = reference.Start(t, "secureClientPort="+port, "secureClientPortAddress=127.0.0.1",
+				r.plain = reference.Start(t, reference.Version39, "secureClientPort="+port, "secureClientPortAddress=127.0.0.1",
 					"serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory",
 					"ssl.keyStore.location="+file, "ssl.keyStore.type=PEM", "ssl.trustStore.location="+file, "ssl.trustStore.type=PEM", "ssl.clientAuth=need").Addr()
 			}

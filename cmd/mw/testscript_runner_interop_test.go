@@ -38,7 +38,7 @@ const filesVariable = "MW_TEST_ACCESS_FILES"
 // role that it needs. Each script gets its own chroot.
 func TestInteropScriptsOnApacheZooKeeper(t *testing.T) {
 	reference.Need(t)
-	runScriptsAt(t, reference.Start(t, "maxClientCnxns=0").Addr())
+	runScriptsAt(t, reference.Start(t, reference.Version39, "maxClientCnxns=0").Addr())
 }
 
 // runScriptsAt runs the queue's scripts against the server at the given address.

@@ -56,7 +56,8 @@ def submit(zk, handler, args, **options):
         raise ValueError(f"the task has {len(data)} bytes, the limit is {MAX_SPEC_BYTES}; store the data elsewhere and pass a reference")
     while True:
         keys = zk.retry(zk.get, "/keys")[1]
-        newest = zk.retry(zk.get, "/tasks")[1].pzxid
+        record, tasks = zk.retry(zk.get, "/tasks")
+        check_counter(zk, record, tasks)
         create = zk.transaction()
         create.check("/keys", keys.version)
         create.create("/tasks/task-", data, sequence=True)
@@ -64,9 +65,16 @@ def submit(zk, handler, args, **options):
             checked, created = create.commit()
         except (ConnectionLoss, SessionExpiredError):  # the outcome is unknown
             zk.retry(zk.set, "/keys", b"")  # bump the version, so that a delayed transaction fails its check
-            created = find(zk, key, newest)
+            created = find(zk, key, tasks.pzxid)
         if isinstance(created, str):
             return created.rpartition("/")[2]
+
+
+def check_counter(zk, record, tasks):
+    """Refuse a task near the end of Apache ZooKeeper's counter, given the data and the stat of /tasks."""
+    near_end = (tasks.cversion + tasks.numChildren) // 2 % 2**31 >= 2**31 - 10_000_000
+    if near_end and json.loads(record or "{}").get("keyed_below", 0) < 2**31 and "-mw" not in zk.command(b"srvr"):
+        raise RuntimeError('ZooKeeper is running out of task IDs; see "mw server wrap-counter --help"')
 
 
 def find(zk, key, since):

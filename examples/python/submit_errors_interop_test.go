@@ -18,6 +18,8 @@ func TestInteropPythonClientErrors(t *testing.T) {
 		`submit(None, "area", "x" * 2_000_000)`:                     "bytes, the limit is 1000000",
 		`print(failure({"exit": 3, "stderr": "boom"}))`:             "exit code 3\nboom",
 		`print(failure({"exit": 3, "stderr": {"base64": "/w=="}}))`: "exit code 3\n\ufffd",
+
+		`from unittest.mock import Mock; check_counter(Mock(command=lambda _: "3.9.4"), b"", Mock(cversion=-3, numChildren=1))`: "RuntimeError: ZooKeeper is running out",
 	} {
 		out, err := exec.CommandContext(t.Context(), "/usr/bin/python3", "-B", "-Xutf8", "-c", "from submit import *; "+code).CombinedOutput()
 		if !strings.Contains(string(out), want) {

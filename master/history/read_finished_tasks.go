@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -124,6 +125,9 @@ func (h *History) readTask(ctx context.Context, f *finished, spec, attempt coord
 		}
 		r.Status, r.Ended = task.ParseStatus(status), ended.Ctime
 	}
+	if stat.Czxid == 0 { // the creation time is unreadable
+		r.Submitted = r.Ended
+	}
 	parsed, _ := task.ParseSpec(data) // an unparsable spec has no key
 	f.key, f.isArray = keys.Task{ID: id, Key: parsed.Key, Data: data, Stat: stat}, parsed.Array != nil
 	f.hasKeyNode = task.HasKeyNode(parsed.Key)
@@ -202,6 +206,15 @@ func (h *History) orExists(ctx context.Context, path string, got coordinator.Got
 		return got.Bytes, got.Stat, got.Err
 	}
 	stat, exists, err := h.s.Exists(ctx, path)
+	if errors.Is(err, coordinator.ErrNoAuth) {
+		// ZooKeeper 3.9 hides the metadata too. A task that the master cannot read never runs, so it
+		// has a status and at most one attempt.
+		stat = coordinator.Stat{Ctime: time.Now(), NumChildren: 1}
+		if _, exists, err = h.s.Exists(ctx, path+"/"+task.AttemptName(1)); exists {
+			stat.NumChildren++
+		}
+		return nil, stat, err
+	}
 	if err == nil && !exists {
 		err = coordinator.ErrNoNode
 	}

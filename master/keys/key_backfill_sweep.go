@@ -285,6 +285,9 @@ func (k *Keeper) isUsed(ctx context.Context, key task.Key, czxid int64, numbers 
 	}
 	for _, n := range numbers[at:] {
 		stat, exists, err := k.s.Exists(ctx, task.Path(n.TaskID()))
+		if errors.Is(err, coordinator.ErrNoAuth) { // a hand-made task
+			continue
+		}
 		if err != nil || exists && stat.Czxid >= czxid {
 			return stat.Czxid == czxid, err
 		}

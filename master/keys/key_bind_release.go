@@ -81,6 +81,9 @@ func taskExists(ctx context.Context, s *coordinator.Session, k task.Key, czxid i
 		return probeTask(ctx, s, k.From, czxid)
 	}
 	_, exists, err := s.Exists(ctx, task.Path(k.Task))
+	if errors.Is(err, coordinator.ErrNoAuth) { // only an existing znode has an ACL
+		return true, nil
+	}
 	n, ok := task.ParseSeq(string(k.Task))
 	if err != nil || exists || !ok {
 		return exists, err
@@ -104,6 +107,9 @@ const maxProbes = 100
 func probeTask(ctx context.Context, s *coordinator.Session, from task.Seq, czxid int64) (bool, error) {
 	for n := range task.Seq(maxProbes) {
 		stat, exists, err := s.Exists(ctx, task.Path((from + n).TaskID()))
+		if errors.Is(err, coordinator.ErrNoAuth) { // a hand-made task
+			continue
+		}
 		if err != nil || exists && stat.Czxid >= czxid {
 			return stat.Czxid == czxid, err
 		}

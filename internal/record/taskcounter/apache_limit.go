@@ -22,10 +22,10 @@ const (
 	Earliest = 1 << 28
 
 	// lastTask is the number from which new tasks are refused. The remaining numbers are for the
-	// hooks of accepted tasks and for control requests.
+	// hooks and steps of accepted tasks and for control requests.
 	lastTask = Wrapped - 10_000_000
 
-	// lastControl is the number from which control requests are refused too.
+	// lastControl is the number from which hooks, workflow steps and control requests are refused too.
 	lastControl = Wrapped - 1_000_000
 
 	// warnAhead is how long before the projected end a warning begins.
@@ -41,10 +41,10 @@ var ErrExhausted = errors.New("the task counter is near 2147483647, where Apache
 // IsNear reports whether the counter is so close to its end that a cached value is not good enough.
 func IsNear(next uint32) bool { return Wrapped-Earliest <= next && next < Wrapped }
 
-// Check returns [ErrExhausted] if Apache ZooKeeper must not issue the given number to a task, or to
-// a control request.
-func Check(next uint32, isControl bool) error {
-	if next < lastTask || next >= Wrapped || isControl && next < lastControl {
+// Check returns [ErrExhausted] if Apache ZooKeeper must not issue the given number to a task.
+// With mayUseReserve, the task is a control request or follows from an accepted task.
+func Check(next uint32, mayUseReserve bool) error {
+	if next < lastTask || next >= Wrapped || mayUseReserve && next < lastControl {
 		return nil
 	}
 	return ErrExhausted

@@ -2,6 +2,7 @@ package lookup
 
 import (
 	"context"
+	"errors"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/task"
@@ -9,10 +10,19 @@ import (
 
 // IsUnfinished reports whether a task is in /tasks and has no final status.
 func IsUnfinished(ctx context.Context, s *coordinator.Session, id task.ID) (bool, error) {
-	if _, finished, err := s.Exists(ctx, task.StatusPath(id)); err != nil || finished {
+	if finished, err := Exists(ctx, s, task.StatusPath(id)); err != nil || finished {
 		return false, err
 	}
-	_, exists, err := s.Exists(ctx, task.Path(id))
+	return Exists(ctx, s, task.Path(id))
+}
+
+// Exists reports whether a znode exists, even if the session may not read it. ZooKeeper 3.9 denies an
+// "exists" request for such a znode.
+func Exists(ctx context.Context, s *coordinator.Session, path string) (bool, error) {
+	_, exists, err := s.Exists(ctx, path)
+	if errors.Is(err, coordinator.ErrNoAuth) {
+		return true, nil
+	}
 	return exists, err
 }
 

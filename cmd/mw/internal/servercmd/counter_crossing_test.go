@@ -251,7 +251,7 @@ func startServer(t *testing.T, next task.Seq) *zktest.Server {
 func startApache(t *testing.T, next task.Seq) (s *reference.Server, dataDir string) {
 	dataDir = filepath.Join(t.TempDir(), "data")
 	must(apache.Write(dataDir, apache.FromTree(treeAt(t, next), 1)))(t)
-	return reference.Start(t, "dataDir="+dataDir), dataDir
+	return reference.Start(t, reference.Version39, "dataDir="+dataDir), dataDir
 }
 
 func config(addr string) coordinator.Config { return coordinator.Config{Servers: []string{addr}} }
