@@ -53,8 +53,8 @@ SOLR_JAVA_HOME=%[1]s/..
 SOLR_HOME=%[2]s SOLR_LOGS_DIR=%[2]s/logs SOLR_PID_DIR=%[2]s TMPDIR=%[2]s
 SOLR_HOST_BIND=127.0.0.1 SOLR_HOST_ADVERTISE=127.0.0.1 SOLR_PORT_LISTEN=%[3]s STOP_PORT=-1
 SOLR_SECURITY_MANAGER_ENABLED=false SOLR_ULIMIT_CHECKS=false
-GC_TUNE="-XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-BytecodeVerificationRemote"
-ZK_CLIENT_TIMEOUT=15000 SOLR_OPTS="-DzkClientTimeout=15000 -Dsolr.metrics.jvm.enabled=false"
+GC_TUNE="-XX:+UseSerialGC -XX:TieredStopAtLevel=1"
+SOLR_OPTS="-Dsolr.metrics.jvm.enabled=false"
 `, filepath.Dir(script), dir, port(addr.String())))
 	p := start(t, dir, name, "env", "SOLR_INCLUDE="+settings, script, "start", "-f", "--force")
 	return solr{p, dir, "http://" + addr.String() + "/solr/", addr.String() + "_solr"}
