@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/finish"
+	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/output"
@@ -30,8 +32,13 @@ type Assigned struct {
 	CPUs int // see [array.Part]
 }
 
-// path returns the path of the assignment.
-func (a Assigned) path() string { return task.AssignmentPath(a.Instance, task.ID(a.Unit.Name())) }
+// newRange returns a report that only deletes the given version of the assignment.
+func (a Assigned) newRange(version int32) finish.Range {
+	return finish.Range{
+		Instance: a.Instance, Unit: a.Unit, Path: task.AssignmentPath(a.Instance, task.ID(a.Unit.Name())),
+		Fence: a.Fence, Version: version, Uncharged: a.Record.Uncharged, CPUs: a.CPUs,
+	}
+}
 
 // Element is a running array element.
 type Element struct {
@@ -147,7 +154,7 @@ func (t *Turn) End(e End) {
 			s.flushLocked() // lets the master stop the other workers
 		}
 	}
-	if result, _ := e.result(); len(result) > 0 {
+	if result, _ := e.attempt().Result(); len(result) > 0 {
 		if s.resultBytes += len(result); s.resultBytes >= maxResultBytes {
 			s.hurryLocked()
 		}
@@ -158,18 +165,8 @@ func (t *Turn) End(e End) {
 	}
 }
 
-// result returns the result to store in ZooKeeper, which may be empty. ok is false if the result is
-// too long, or if the element will run again and produce another result.
-func (e End) result() (result []byte, ok bool) {
-	switch {
-	case !e.Letter.Ended():
-		return nil, false
-	case e.Record == nil:
-		return nil, true
-	case len(e.Record.Result) > array.MaxResult || e.Record.ResultBytes > 0:
-		return nil, false
-	}
-	return e.Record.Result, true
+func (e End) attempt() finish.ElementAttempt {
+	return finish.ElementAttempt{Position: e.Position, Number: e.Number, Letter: e.Letter, Took: e.Took, Record: e.Record}
 }
 
 // GiveBack hands back the unit's unstarted elements, so that other workers can run them.
@@ -234,15 +231,21 @@ func (t *Turn) markLocked() {
 // reportLocked builds the unit's next report.
 func (t *Turn) reportLocked(now time.Time) *report {
 	t.markLocked()
-	r := &report{turn: t, ended: t.ended, cannotStart: t.cannotStart}
-	r.spans, r.record.Owed, r.over = t.cursor.Report()
-	r.over = r.over && t.closed // delete the assignment only after Turn.Close, which follows promptly
-	r.record.Assignment = t.Record.Assignment
-	r.record.Spec = "" // the master already has the spec
-	if t.Record.Marked() {
-		r.record.Started, r.record.Alone = now.UnixMilli(), t.Record.Suspect()
+	spans, owed, over := t.cursor.Report()
+	r := &report{Range: t.newRange(t.version), turn: t, owed: owed}
+	r.Spans, r.CannotStart = spans, t.cannotStart
+	r.ended, r.Attempts = make([]output.Element, len(t.ended)), make([]finish.ElementAttempt, len(t.ended))
+	for i, e := range t.ended {
+		r.ended[i], r.Attempts[i] = e.Element, e.attempt()
 	}
-	r.version = t.version
+	if !over || !t.closed { // delete the assignment only after Turn.Close, which follows promptly
+		record := array.Assignment{Assignment: t.Record.Assignment, Owed: owed}
+		record.Spec = "" // the master already has the spec
+		if t.Record.Marked() {
+			record.Started, record.Alone = now.UnixMilli(), t.Record.Suspect()
+		}
+		r.Data = jsonfields.KeepUnknown[array.Assignment]([]byte(t.Data), record.Encode())
+	}
 	t.ended, t.cannotStart = nil, false
 	t.changed, t.writing = false, true
 	return r

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/mwqueue/mw/internal/store/finish"
 	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -189,7 +190,7 @@ func (s *Turns) take(now time.Time) (reports []*report, next time.Time) {
 	for i := range s.cancels {
 		if c := &s.cancels[i]; !c.acked && !s.runsLocked(c.unit) {
 			c.acked = true
-			reports = append(reports, &report{cancel: *c})
+			reports = append(reports, &report{Range: finish.Range{Path: c.path(), Version: neverRead}})
 		}
 	}
 	if len(reports) == 0 {
@@ -213,12 +214,12 @@ func (s *Turns) committed(r *report, version int32) (over *Turn) {
 	if r.turn == nil {
 		return nil
 	}
-	if r.over {
+	if r.Data == nil {
 		s.dropLocked(r.turn)
 		return r.turn
 	}
 	r.turn.version, r.turn.writing = version, false
-	r.turn.cursor.Written(r.record.Owed)
+	r.turn.cursor.Written(r.owed)
 	return nil
 }
 

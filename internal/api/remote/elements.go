@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/lease"
 	"github.com/mwqueue/mw/internal/record/uncharged"
+	"github.com/mwqueue/mw/internal/store/finish"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -117,29 +118,25 @@ func (w *Worker) commitElements(ctx context.Context, todo []*report) (stale []st
 		return cmp.Or(cmp.Compare(a.task, b.task), cmp.Compare(a.position, b.position))
 	})
 	for len(todo) > 0 {
-		var ops []coordinator.Op
-		var owners []int // the index of each operation's group
-		groups, n := nextGroups(todo)
-		records := make([]array.Owed, len(groups))
+		groups := nextGroups(todo)
+		ranges := make([]*finish.Range, len(groups))
 		for i, group := range groups {
-			var more []coordinator.Op
-			more, records[i] = w.rangeOps(group)
-			ops, owners = append(ops, more...), append(owners, slices.Repeat([]int{i}, len(more))...)
+			ranges[i] = w.rangeReport(group)
 		}
-		_, err := w.s.Commit(ctx, ops...)
-		if err == nil {
-			for i, group := range groups {
-				group[0].elements.update(records[i], group[0].elements.version+1)
+		results, err := finish.CommitRanges(ctx, w.s, ranges)
+		if err != nil {
+			return stale, err
+		}
+		for _, result := range results {
+			group := groups[result.Index]
+			owed := array.ParseAssignment(result.Data).Owed
+			if isDeleted := result.Committed && result.Data == nil; isDeleted || result.Stale {
+				owed = array.Owed{Next: group[0].elements.Last + 1}
 			}
-			todo = todo[n:]
-			continue
-		}
-		refusal, refused := errors.AsType[*coordinator.MultiError](err)
-		if !refused {
-			return stale, err
-		}
-		if err := w.amendRange(ctx, groups[owners[refusal.Index]], ops[refusal.Index].Path(), refusal); err != nil {
-			return stale, err
+			group[0].elements.update(owed, result.Version)
+			if result.Committed {
+				todo = todo[len(group):]
+			}
 		}
 		todo = slices.DeleteFunc(todo, func(r *report) bool {
 			isStale := !r.elements.isOpen(r.position)
@@ -152,9 +149,9 @@ func (w *Worker) commitElements(ctx context.Context, todo []*report) (stale []st
 	return stale, nil
 }
 
-// nextGroups returns the first n reports that fit in one transaction, grouped by range.
-func nextGroups(todo []*report) (groups [][]*report, n int) {
-	for size, ops := 0, 0; n < len(todo) && size < maxElementBytes && ops < coordinator.MaxMultiOps-3; n++ {
+// nextGroups returns the first reports that fit in one transaction, grouped by range.
+func nextGroups(todo []*report) (groups [][]*report) {
+	for n, size, ops := 0, 0, 0; n < len(todo) && size < maxElementBytes && ops < coordinator.MaxMultiOps-3; n++ {
 		r := todo[n]
 		if n == 0 || r.elements != todo[n-1].elements {
 			groups, ops, size = append(groups, nil), ops+2, size+len(r.assigned.Spec)+len(r.elements.elements)*8
@@ -167,18 +164,19 @@ func nextGroups(todo []*report) (groups [][]*report, n int) {
 			size, ops = size+len(r.failureRecord()), ops+1
 		}
 	}
-	return groups, n
+	return groups
 }
 
-// rangeOps returns the operations that report elements of one range, and the assignment's new record.
-// The first operation changes the assignment, which fences the others.
-func (w *Worker) rangeOps(group []*report) (ops []coordinator.Op, _ array.Owed) {
+// rangeReport converts the reports of elements of one range.
+func (w *Worker) rangeReport(group []*report) *finish.Range {
 	first, positions := group[0], make([]int, len(group))
-	part := array.Part{Worker: w.instance, Results: make(map[int]task.Tail)}
-	if first.spec.Exclusive {
-		part.CPUs = w.registration.Slots
+	f := &finish.Range{
+		Instance: w.instance, Unit: first.elements.Unit, Path: w.path(first.job), Fence: first.fence,
+		Version: first.elements.version, Uncharged: first.elements.owed.Uncharged, Records: make(map[string][]byte),
 	}
-	ops = make([]coordinator.Op, 1)
+	if first.spec.Exclusive {
+		f.CPUs = w.registration.Slots
+	}
 	for i, r := range group {
 		letter, again := array.Waiting, task.Duration(0)
 		if e := r.elements.at(r.position); e.cancelled && !e.letter.Ended() {
@@ -186,58 +184,20 @@ func (w *Worker) rangeOps(group []*report) (ops []coordinator.Op, _ array.Owed) 
 		}
 		if a := r.record; a != nil {
 			letter, again = array.After(*a, r.status), a.Again
-			part.Took += task.Duration(a.Ended.Sub(a.Started) + minElementTime)
-			if !letter.Ended() && letter.Charged() < r.attempt {
-				part.Uncharged = uncharged.Counts(r.elements.owed.Uncharged).Report(part.Uncharged, r.position)
-			}
-			isShort := len(a.Result) <= array.MaxResult && a.ResultBytes == 0
-			if isShort && letter.Ran() {
-				part.ResultsStored++
-			}
-			if isShort && letter.Ended() && len(a.Result) > 0 {
-				part.Results[r.position] = a.Result
-			}
+			f.Attempts = append(f.Attempts, finish.ElementAttempt{
+				Position: r.position, Number: r.attempt, Letter: letter, Took: a.Ended.Sub(a.Started) + minElementTime, Record: a,
+			})
 		}
-		if r.storeFailure && !first.arrayGone {
-			ops = append(ops, coordinator.CreateOp(failurePath(r.job), r.failureRecord(), coordinator.Persistent))
+		if r.storeFailure {
+			f.Records[failurePath(r.job)] = r.failureRecord()
 		}
-		part.Spans, positions[i] = addToSpans(part.Spans, r.position, letter, again, positions[max(i-1, 0)]), r.position
+		f.Spans, positions[i] = addToSpans(f.Spans, r.position, letter, again, positions[max(i-1, 0)]), r.position
 	}
-	owed, remains := first.elements.without(positions)
-	if ops[0] = coordinator.DeleteOp(w.path(first.job), first.elements.version); remains {
+	if owed, remains := first.elements.without(positions); remains {
 		data := array.Assignment{Assignment: first.assigned, Owed: owed}.Encode()
-		ops[0] = coordinator.SetOp(w.path(first.job), jsonfields.KeepUnknown[array.Assignment](first.data, data), first.elements.version)
+		f.Data = jsonfields.KeepUnknown[array.Assignment](first.data, data)
 	}
-	if !first.arrayGone {
-		ops = append(ops, coordinator.CreateOp(array.PartPrefix(first.id()), part.Encode(), coordinator.Sequential))
-	}
-	return ops, owed
-}
-
-// amendRange adjusts the reports of a range after an operation on a path was rejected.
-func (w *Worker) amendRange(ctx context.Context, group []*report, path string, cause error) error {
-	first := group[0]
-	switch {
-	case path == w.path(first.job) && coordinator.IsOutdated(cause):
-		data, stat, err := w.s.Get(ctx, path)
-		if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
-			return err
-		}
-		owed := array.ParseAssignment(data).Owed
-		if err != nil || stat.Czxid != first.fence {
-			owed = array.Owed{Next: first.elements.Last + 1}
-		}
-		first.elements.update(owed, stat.Version)
-	case errors.Is(cause, coordinator.ErrNoNode):
-		first.arrayGone = true
-	case errors.Is(cause, coordinator.ErrNodeExists) && path != array.PartPrefix(first.id()):
-		for _, r := range group {
-			r.storeFailure = r.storeFailure && failurePath(r.job) != path
-		}
-	default:
-		return cause
-	}
-	return nil
+	return f
 }
 
 // planFailureRecords selects the elements whose records get znodes, because no blob store has them: failed

@@ -33,7 +33,6 @@ type report struct {
 
 	uploaded     bool // the blob store has the element's record
 	storeFailure bool // the element's record gets a znode; see planFailureRecords
-	arrayGone    bool // the element's array was deleted
 }
 
 // handBack returns the reports that return unstarted jobs to the master.

@@ -2,6 +2,7 @@
 //
 // The transaction first deletes the assignment, which fences its other writes: the attempt record, the status,
 // the webhook delivery and the hook. If the master has taken the task away, nothing is written.
+// [CommitRanges] is the counterpart for the elements of arrays.
 package finish
 
 import (
@@ -100,9 +101,7 @@ func pack(reports []*Report) (ops []coordinator.Op, ends []int) {
 	for i, r := range reports {
 		start := len(ops)
 		ops = r.appendOps(ops)
-		for _, op := range ops[start:] {
-			size += op.Size()
-		}
+		size += sizeOf(ops[start:])
 		if i > 0 && (len(ops) > coordinator.MaxMultiOps || size > coordinator.MaxMultiBytes) {
 			return ops[:start], ends
 		}
