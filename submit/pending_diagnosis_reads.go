@@ -48,6 +48,8 @@ type Outlook struct {
 	place      placement.Report  // the master's response, or zero
 	declined   map[string]string // the workers that have declined the task, with their reasons
 	incomplete task.ID           // the task or its workflow, if a client has not submitted all steps yet
+
+	occupants map[task.ID]placement.Occupant // replaces Others if the master has supplied the workers
 }
 
 // Outlook returns the scheduling diagnosis for a task. The error wraps [ErrNoTask] if the task does
@@ -62,7 +64,7 @@ type diagnosisDepth uint8
 
 const (
 	noDiagnosis    diagnosisDepth = iota
-	briefDiagnosis                // only for a waiting task, with a number of requests that is bounded on any cluster
+	briefDiagnosis                // only for a waiting task, with the same number of requests on any cluster whose master responds
 	fullDiagnosis                 // reads every worker, and all assigned tasks that matter
 )
 
@@ -110,7 +112,7 @@ func (c *Client) loadInto(ctx context.Context, s *coordinator.Session, id task.I
 
 // setTask makes a task the subject of o. It keeps only the cluster state.
 func (o *Outlook) setTask(t taskstore.Snapshot) {
-	*o = Outlook{Task: newTask(t), Leads: o.Leads, Workers: o.Workers, Others: o.Others, Running: -1, Before: -1}
+	*o = Outlook{Task: newTask(t), Leads: o.Leads, Workers: o.Workers, Others: o.Others, occupants: o.occupants, Running: -1, Before: -1}
 	o.declined = declinesOf(t.Attempts)
 }
 
@@ -144,22 +146,72 @@ func (m *masterClient) readPosition(ctx context.Context, s *coordinator.Session,
 	}
 }
 
-// readCluster reads the master and the workers. A brief diagnosis gets the workers of a large cluster from the master.
+// readCluster reads the master and the workers. A brief diagnosis gets the workers from the master.
 func (c *Client) readCluster(ctx context.Context, s *coordinator.Session, depth diagnosisDepth, o *Outlook) (err error) {
 	o.Others = make(map[task.ID]Task)
 	if _, o.Leads, err = s.Exists(ctx, task.MasterPath); err != nil {
 		return err
 	}
-	if depth == briefDiagnosis && taskstore.HasManyWorkers(ctx, s) {
-		if states, ok := c.master.holders(ctx, s, nil); ok {
-			for _, state := range states {
-				o.Workers = append(o.Workers, newWorker(state))
-			}
-			return nameElements(ctx, s, o.Workers)
+	if depth == briefDiagnosis && o.Leads {
+		if ok, err := c.master.readWorkers(ctx, s, o); ok || err != nil {
+			return err
 		}
 	}
+	o.occupants = nil
 	o.Workers, err = readWorkers(ctx, s)
 	return err
+}
+
+// readWorkers sets o.Workers and o.occupants from the master's copy, which may be a moment old. It returns false if
+// the master does not respond, or if the copy is visibly behind and the workers are few enough to read.
+func (m *masterClient) readWorkers(ctx context.Context, s *coordinator.Session, o *Outlook) (ok bool, _ error) {
+	states, ok := m.holders(ctx, s, nil)
+	if !ok {
+		return false, nil
+	}
+	registered, err := children(ctx, s, task.WorkersPath)
+	if err != nil {
+		return false, err
+	}
+	var alive []string
+	workers, occupants := make([]Worker, len(states)), make(map[task.ID]placement.Occupant)
+	for i, state := range states {
+		workers[i] = newWorker(state)
+		maps.Copy(occupants, state.Tasks)
+		if state.Alive {
+			alive = append(alive, state.Instance)
+		}
+	}
+	// Reasons name the first suitable worker, so a change to that worker, such as a drain, must show immediately.
+	if i := max(0, slices.IndexFunc(workers, o.canRun)); i < len(workers) {
+		if workers[i], err = readWorker(ctx, s, workers[i].Instance); err != nil {
+			return false, err
+		}
+	}
+	o.setWorkers(slices.DeleteFunc(workers, Worker.hasLeft), occupants)
+	slices.Sort(registered)
+	isBehind := !slices.Equal(alive, registered) || o.isOnWorker()
+	return !isBehind || len(registered) > taskstore.FewWorkers, nil
+}
+
+// setWorkers sets o.Workers and o.occupants.
+func (o *Outlook) setWorkers(workers []Worker, occupants map[task.ID]placement.Occupant) {
+	shapes := make(map[task.ID]*task.Array)
+	for id, t := range occupants {
+		shapes[id] = t.Array
+	}
+	nameElementsOf(workers, shapes)
+	o.Workers, o.occupants = workers, occupants
+}
+
+// other returns what is known about the task of an entry of [Worker.Assigned].
+func (o *Outlook) other(assigned task.ID) Task {
+	if o.occupants == nil {
+		return o.Others[assigned]
+	}
+	t := o.occupants[taskOf(assigned)]
+	spec := task.Spec{Queue: t.Queue, Needs: t.Needs, Exclusive: t.Exclusive, Nodes: t.Nodes}
+	return Task{ID: taskOf(assigned), Spec: spec, Last: task.Attempt{Deaths: t.Deaths}}
 }
 
 // readQueue reads the settings of the task's queue. If the queue has a concurrency limit, it also
@@ -181,8 +233,11 @@ func (m *masterClient) readQueue(ctx context.Context, s *coordinator.Session, o 
 	return nil
 }
 
-// needsTasksOf reports whether the diagnosis requires the specs of the tasks assigned to w.
+// needsTasksOf reports whether the diagnosis must read the specs of the tasks assigned to w.
 func (o *Outlook) needsTasksOf(w Worker) bool {
+	if o.occupants != nil {
+		return false
+	}
 	if o.isQueueFull() || o.Task.isSuspect() && len(w.Assigned) == 1 {
 		return true
 	}

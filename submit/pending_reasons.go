@@ -330,7 +330,7 @@ func (t Task) isSuspect() bool { return placement.IsSuspect(t.Last.Deaths) && t.
 // isolatedTask returns the task that runs in isolation on the worker because it is suspected of
 // crashing workers. It returns "" if there is no such task.
 func (o *Outlook) isolatedTask(w Worker) task.ID {
-	if len(w.Assigned) == 1 && o.Others[w.Assigned[0]].isSuspect() {
+	if len(w.Assigned) == 1 && o.other(w.Assigned[0]).isSuspect() {
 		return w.Assigned[0]
 	}
 	return ""
@@ -342,7 +342,7 @@ func (o *Outlook) usage(w Worker) placement.Usage {
 	u := placement.NewUsage(&w.Registration, len(w.Assigned))
 	for _, id := range w.Assigned {
 		if !slices.Contains(w.Parked, id) {
-			u.AddNeeds(o.Others[id].Spec.Demand())
+			u.AddNeeds(o.other(id).Spec.Demand())
 		}
 	}
 	u.AddStopping(w.Stopping)
@@ -445,7 +445,7 @@ func (o *Outlook) resourceText(workers []Worker, name string, n int64) string {
 func (o *Outlook) matchingTasks(workers []Worker, match func(Task) bool) (ids []task.ID) {
 	for _, w := range workers {
 		for _, id := range w.Assigned {
-			if match(o.Others[id]) {
+			if match(o.other(id)) {
 				ids = append(ids, id)
 			}
 		}

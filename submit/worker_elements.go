@@ -31,6 +31,12 @@ func nameElements(ctx context.Context, s *coordinator.Session, workers []Worker)
 		spec, _ := task.ParseSpec(got.Bytes)
 		shapes[ids[i]] = spec.Array
 	}
+	nameElementsOf(workers, shapes)
+	return ctx.Err()
+}
+
+// nameElementsOf is like nameElements, for arrays that have been read.
+func nameElementsOf(workers []Worker, shapes map[task.ID]*task.Array) {
 	for _, w := range workers {
 		for _, names := range [][]task.ID{w.Assigned, w.Parked} {
 			for i, name := range names {
@@ -40,7 +46,6 @@ func nameElements(ctx context.Context, s *coordinator.Session, workers []Worker)
 			}
 		}
 	}
-	return ctx.Err()
 }
 
 func selectorOf(u array.Unit, shape *task.Array) task.ID {

@@ -33,8 +33,8 @@ func TestLongDescribeTakesConstantRequests(t *testing.T) {
 // describeBudget is the number of ZooKeeper requests for describing a task, including its retries.
 var describeBudget = map[string]int{"waiting": 3, "running": 6, "done": 4, "failed": 11, "retried": 16, "array": 5}
 
-// The further requests for pending reasons. In a large cluster, the master supplies the workers.
-const pendingBudget, largePendingBudget = 11, 7
+// pendingBudget is the number of further requests for pending reasons.
+const pendingBudget = 10
 
 func testDescribeRequests(t *testing.T, workers, tasks int) {
 	ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
@@ -54,20 +54,27 @@ func testDescribeRequests(t *testing.T, workers, tasks int) {
 	ids := map[string]task.ID{
 		"done": finished("succeed"), "failed": finished("fail"), "retried": finished("fail"),
 		"waiting": must(q.Submit(ctx, task.Spec{Handler: "unserved"})).ID,
-		"running": must(q.Submit(ctx, task.Spec{Handler: "block"})).ID,
-		"array":   must(q.SubmitArray(ctx, task.Spec{Handler: "block", Array: &task.Array{Count: 2}}, submit.Elements{})).ID,
+		"running": must(q.Submit(ctx, task.Spec{Handler: "block", Needs: task.Amounts{task.CPUs: 2}})).ID,
+		"array":   must(q.SubmitArray(ctx, task.Spec{Handler: "block", Array: &task.Array{Count: 2, First: 5}}, submit.Elements{})).ID,
 	}
 	retry := must(q.Wait(ctx, must(ops.RetryOne(ctx, q, ids["retried"])))).ID
+	awaitCost(ctx, t, cluster.Coordinator(), ids["running"], ops.Lookups{}, describeCost{"running", describeBudget["running"], 0})
+	awaitCost(ctx, t, cluster.Coordinator(), ids["array"], ops.Lookups{}, describeCost{"running", describeBudget["array"], 0})
+	// The pending reason of this task depends on the running tasks.
+	large := must(q.Submit(ctx, task.Spec{Handler: "block", Needs: task.Amounts{task.CPUs: 4}})).ID
 	labels := map[string]string{"retried": "retried as " + retry.Short(), "array": "running"}
-	check := func(pending int) {
+	check := func() {
 		for _, kind := range slices.Sorted(maps.Keys(ids)) {
 			want := describeCost{cmp.Or(labels[kind], kind), describeBudget[kind], 0}
 			awaitCost(ctx, t, cluster.Coordinator(), ids[kind], ops.Lookups{Retry: true}, want)
 			if kind == "waiting" {
-				want.requests, want.reasons = want.requests+pending, 1
+				want.requests, want.reasons = want.requests+pendingBudget, 1
 			}
 			awaitCost(ctx, t, cluster.Coordinator(), ids[kind], ops.Lookups{Retry: true, Pending: true}, want)
 		}
+		want := describeCost{"waiting", describeBudget["waiting"] + pendingBudget, 1}
+		awaitCost(ctx, t, cluster.Coordinator(), large, ops.Lookups{Retry: true, Pending: true}, want)
+		awaitSameReasons(ctx, t, q.Client, large)
 	}
 	commit := func(all []coordinator.Op) {
 		for some := range slices.Chunk(all, 500) {
@@ -76,10 +83,10 @@ func testDescribeRequests(t *testing.T, workers, tasks int) {
 	}
 	held := task.Spec{Shell: "true", Held: true}.Encode()
 	filler := []coordinator.Op{coordinator.CreateOp(task.Path(task.IDPrefix), held, coordinator.Sequential)}
-	commit(slices.Repeat(filler, 3))
-	check(pendingBudget)
+	commit(slices.Repeat(filler, 2))
+	check()
 	commit(slices.Repeat(filler, tasks-10))
-	check(pendingBudget)
+	check()
 
 	var registrations []coordinator.Op
 	for i := range workers - 1 {
@@ -89,7 +96,7 @@ func testDescribeRequests(t *testing.T, workers, tasks int) {
 			coordinator.CreateOp(task.AssignmentsPath(name), nil, coordinator.Persistent))
 	}
 	commit(registrations)
-	check(largePendingBudget)
+	check()
 }
 
 type describeCost struct {
@@ -102,7 +109,7 @@ func awaitCost(ctx context.Context, t *testing.T, cfg coordinator.Config, id tas
 	t.Helper()
 	var tally zktest.Tally
 	cfg.Dial = tally.Through(new(net.Dialer).DialContext)
-	for poll, deadline := time.Tick(50*time.Millisecond), time.Now().Add(3*time.Minute); ; <-poll {
+	for poll, deadline := time.Tick(50*time.Millisecond), time.Now().Add(8*time.Second); ; <-poll {
 		q := ops.Direct{Client: must(submit.Open(submit.Config{Coordinator: cfg}))}
 		must(q.Leads(ctx))
 		tally.Counts()
@@ -120,6 +127,22 @@ func awaitCost(ctx context.Context, t *testing.T, cfg coordinator.Config, id tas
 		}
 		if time.Now().After(deadline) {
 			t.Fatalf("%s with %+v: got %+v (%v), want %+v", id, with, got, sent, want)
+		}
+	}
+}
+
+// awaitSameReasons waits until the master's copy of the workers yields the same pending reasons as their znodes.
+func awaitSameReasons(ctx context.Context, t *testing.T, c *submit.Client, id task.ID) {
+	t.Helper()
+	for poll, deadline := time.Tick(50*time.Millisecond), time.Now().Add(8*time.Second); ; <-poll {
+		brief, _, _, err := c.Inspect(ctx, id, true)
+		full := must(c.Outlook(ctx, id))
+		got, want := brief.Reasons(time.Now()), full.Reasons(time.Now())
+		if len(got) > 0 && slices.Equal(got, want) {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("reasons of %s = %+v (%v), want %+v", id, got, err, want)
 		}
 	}
 }

@@ -60,7 +60,8 @@ type activeArray struct {
 	nextStart     time.Time     // no range is assigned before this time; zero once it has passed
 	finishRunning bool          // the failure limit does not cancel running elements
 
-	failures arrayFailures
+	failures  arrayFailures
+	numbering *task.Array // the part of the spec that maps positions to numbers; nil before the first read
 
 	wasRead     bool // the lastWaiting field is valid
 	lastWaiting int  // the number of waiting elements when the states were last discarded
@@ -456,6 +457,7 @@ func (b *Board) elementsRead(u Unit, answer Answer) {
 	a.generation++
 	b.observeParts(u, a, answer.Elements.Parts)
 	a.missing, a.maxRanges, a.perWorker = 0, answer.Spec.Array.Together, answer.Spec.Array.PerWorker
+	a.numbering = &task.Array{Count: answer.Spec.Array.Count, First: answer.Spec.Array.First, Step: answer.Spec.Array.Step}
 	a.interval, a.finishRunning = time.Duration(answer.Spec.Array.Interval), answer.Spec.Array.FinishRunning
 	if a.interval > 0 && a.lastAssigned.IsZero() && (a.ranges > 0 || a.Waiting() < a.Counts().All()) { // the previous master may have just assigned an element
 		a.nextStart = b.clock.now.Add(a.interval)

@@ -110,8 +110,34 @@ func (b *Board) Holders(tasks []task.Seq) []placement.Worker {
 	states := make([]placement.Worker, len(workers))
 	for i, w := range workers {
 		states[i] = w.state()
+		if len(tasks) == 0 {
+			states[i].Tasks = b.occupants(w)
+		}
 	}
 	return states
+}
+
+// occupants returns [placement.Worker].Tasks.
+func (b *Board) occupants(w *worker) map[task.ID]placement.Occupant {
+	all := make(map[task.ID]placement.Occupant)
+	for _, u := range slices.AppendSeq(slices.Collect(maps.Keys(w.assigned)), maps.Keys(w.shares)) {
+		r := b.units.get(Unit{Task: u.Task})
+		if r == nil || r.class == unread {
+			continue
+		}
+		c := b.classes.of(r)
+		o := placement.Occupant{Needs: c.fullDemand.Needs, Exclusive: c.fullDemand.Exclusive, Nodes: c.nodes, Deaths: int(r.deaths)}
+		if c.queueName != task.DefaultQueue {
+			o.Queue = c.queueName
+		}
+		if a := b.arrays.byTask[u.Task]; a != nil {
+			o.Array = a.numbering
+		}
+		if o.Queue != "" || len(o.Needs) > 0 || o.Deaths > 0 || o.Array != nil { // Exclusive and Nodes imply Needs
+			all[u.Task.TaskID()] = o
+		}
+	}
+	return all
 }
 
 func (w *worker) state() placement.Worker {

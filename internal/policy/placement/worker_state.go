@@ -1,6 +1,9 @@
 package placement
 
-import "github.com/mwqueue/mw/internal/record/workerhealth"
+import (
+	"github.com/mwqueue/mw/internal/record/workerhealth"
+	"github.com/mwqueue/mw/task"
+)
 
 // A Worker holds the content of one worker instance's znodes, as read by a client or as reported by the master.
 type Worker struct {
@@ -11,4 +14,17 @@ type Worker struct {
 	Health       workerhealth.Record `json:"health,omitzero"`
 	Units        []string            `json:"units,omitempty"` // the names of its assignment znodes
 	Zxid         int64               `json:"-"`               // the server's zxid when a client listed the units
+
+	// Tasks describes the tasks of the units. Only the master's list of all workers has it, and omits zero values.
+	Tasks map[task.ID]Occupant `json:"tasks,omitempty"`
+}
+
+// An Occupant holds the properties of an assigned task that explain why other tasks wait.
+type Occupant struct {
+	Queue     string       `json:"queue,omitempty"` // empty for the default queue
+	Needs     task.Amounts `json:"needs,omitempty"`
+	Exclusive bool         `json:"exclusive,omitempty"`
+	Nodes     int          `json:"nodes,omitempty"`
+	Deaths    int          `json:"deaths,omitempty"`
+	Array     *task.Array  `json:"array,omitempty"` // only the numbering of the elements
 }

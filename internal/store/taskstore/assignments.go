@@ -48,12 +48,6 @@ type Locator func(ctx context.Context, s *coordinator.Session, ids []task.ID) ([
 // uses the master's copy, which may be a moment old.
 const FewWorkers = 32
 
-// HasManyWorkers reports whether the cluster is known to have more than [FewWorkers] workers.
-func HasManyWorkers(ctx context.Context, s *coordinator.Session) bool {
-	stat, _, err := s.Exists(ctx, task.AssignPath)
-	return err == nil && stat.NumChildren > FewWorkers
-}
-
 // Locate returns the assignments of the given tasks, and possibly of others.
 func Locate(ctx context.Context, s *coordinator.Session, master Locator, ids []task.ID) (_ Assignments, err error) {
 	if len(ids) == 0 {
