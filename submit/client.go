@@ -14,7 +14,6 @@ import (
 	"github.com/mwqueue/mw/internal/record/backlog"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/taskstore"
-	"github.com/mwqueue/mw/submit/internal/coalesce"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
@@ -77,10 +76,10 @@ type Client struct {
 	backlog backlog.Ledger
 	keyed   *keyedWriter
 
-	singles     coalesce.Coalescer[singleCreate, createResult]    // batches single-task submits that have no idempotency key
-	completions coalesce.Coalescer[task.ID, taskstore.Completion] // batches reads of task results
-	leader      coalesce.Coalescer[struct{}, leaderInfo]          // batches reads of the master's term
-	keyProbes   coalesce.Coalescer[*batch, keyProbe]              // batches the first reads of submits with idempotency keys
+	singles     coalescer[singleCreate, createResult]    // batches single-task submits that have no idempotency key
+	completions coalescer[task.ID, taskstore.Completion] // batches reads of task results
+	leader      coalescer[struct{}, leaderInfo]          // batches reads of the master's term
+	keyProbes   coalescer[*batch, keyProbe]              // batches the first reads of submits with idempotency keys
 
 	sealKey seal.KeyCache
 

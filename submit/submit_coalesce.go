@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/submit/internal/coalesce"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -43,7 +42,7 @@ func (sub *submission) transact(ctx context.Context, s *coordinator.Session, at 
 type keyedWriter struct {
 	index   *taskIndex
 	lock    chan struct{} // holds one element while a transaction is in flight
-	singles coalesce.Coalescer[*singleCreate, createResult]
+	singles coalescer[*singleCreate, createResult]
 
 	active    atomic.Int64              // the submits of single tasks in progress; their lookups wait behind a transaction in flight
 	written   atomic.Int32              // the version of /tasks that the latest transaction wrote; 0 before the first
@@ -100,7 +99,7 @@ func (w *keyedWriter) create(ctx context.Context, s *coordinator.Session, b *bat
 		one := &singleCreate{b, at}
 		a, err := w.singles.Do(ctx, at.session, one)
 		switch {
-		case errors.Is(err, coalesce.ErrNotSent):
+		case errors.Is(err, errNotSent):
 			return nil, at, context.Cause(ctx)
 		case err != nil:
 			return nil, one.at, fmt.Errorf("%w: %w", coordinator.ErrUnknownOutcome, err)
@@ -197,7 +196,7 @@ const unkeyedLinger = time.Millisecond
 func (c *Client) createSingle(ctx context.Context, s *coordinator.Session, one singleCreate) ([]coordinator.OpResult, error) {
 	a, err := c.singles.Do(ctx, s, one)
 	switch {
-	case errors.Is(err, coalesce.ErrNotSent):
+	case errors.Is(err, errNotSent):
 		return nil, context.Cause(ctx)
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", coordinator.ErrUnknownOutcome, err)

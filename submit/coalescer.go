@@ -1,5 +1,4 @@
-// Package coalesce batches concurrent requests to the coordination service.
-package coalesce
+package submit
 
 import (
 	"context"
@@ -14,25 +13,25 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 )
 
-// ErrNotSent reports that the caller's context was done while its request was still queued. The
+// errNotSent reports that the caller's context was done while its request was still queued. The
 // request was not sent and never will be.
-var ErrNotSent = errors.New("submit: the request was not sent")
+var errNotSent = errors.New("submit: the request was not sent")
 
-// A Coalescer batches concurrent requests of type Q and returns a response of type A to each caller.
+// A coalescer batches concurrent requests of type Q and returns a response of type A to each caller.
 // If no batch is in flight, a request is sent immediately, on the caller's goroutine, unless it waits for
 // other callers (see MaxLinger). Otherwise the request joins the next batch.
 //
 // Requests of different sessions never share a batch.
 //
-// A Coalescer is safe for concurrent use. Its exported fields must not change after the first use.
-type Coalescer[Q, A any] struct {
+// A coalescer is safe for concurrent use. Its exported fields must not change after the first use.
+type coalescer[Q, A any] struct {
 	// Send sends a batch and returns one response per request, in order. Calls never overlap.
 	Send func(ctx context.Context, s *coordinator.Session, batch []Q) []A
 
 	// Select returns the indexes of the queued requests that form the next batch, in increasing
 	// order and starting with 0. If Select is nil, the batch holds all queued requests.
 	//
-	// Select runs under the Coalescer's lock and must not block. It may modify a request. The
+	// Select runs under the coalescer's lock and must not block. It may modify a request. The
 	// change is visible to the caller of Do, even if Do returns early because its context is done.
 	Select func(queued []Q) []int
 
@@ -68,12 +67,12 @@ type Coalescer[Q, A any] struct {
 	mu        sync.Mutex // protects the fields below
 	busy      bool       // a goroutine is sending a batch, and will check the queue when it is done
 	contended bool       // the most recent request overlapped with another request
-	queue     []*call[Q, A]
+	queue     []*queuedCall[Q, A]
 	complete  chan struct{} // is closed when the queue has as many requests as the callers field; nil unless a batch lingers
 }
 
-// A call is a queued request.
-type call[Q, A any] struct {
+// A queuedCall is a queued request.
+type queuedCall[Q, A any] struct {
 	session  *coordinator.Session
 	request  Q
 	response chan A // buffered, so that the sender never blocks
@@ -81,8 +80,8 @@ type call[Q, A any] struct {
 
 // Do sends request, possibly in a batch with others, and returns its response. If ctx is done while
 // Do waits for another goroutine, the error is the context's cause. That error also wraps
-// [ErrNotSent] if the request was still queued.
-func (c *Coalescer[Q, A]) Do(ctx context.Context, s *coordinator.Session, request Q) (response A, err error) {
+// [errNotSent] if the request was still queued.
+func (c *coalescer[Q, A]) Do(ctx context.Context, s *coordinator.Session, request Q) (response A, err error) {
 	c.mu.Lock()
 	idle := !c.busy
 	c.busy = true
@@ -101,7 +100,7 @@ func (c *Coalescer[Q, A]) Do(ctx context.Context, s *coordinator.Session, reques
 			return c.Send(ctx, s, []Q{request})[0], nil
 		}
 	}
-	queued := &call[Q, A]{session: s, request: request, response: make(chan A, 1)}
+	queued := &queuedCall[Q, A]{session: s, request: request, response: make(chan A, 1)}
 	c.queue, c.contended = append(c.queue, queued), true
 	if c.complete != nil && len(c.queue) >= c.callers {
 		close(c.complete)
@@ -118,13 +117,13 @@ func (c *Coalescer[Q, A]) Do(ctx context.Context, s *coordinator.Session, reques
 	case <-ctx.Done():
 	}
 	if c.withdraw(queued) {
-		return response, fmt.Errorf("%w: %w", ErrNotSent, context.Cause(ctx))
+		return response, fmt.Errorf("%w: %w", errNotSent, context.Cause(ctx))
 	}
 	return response, context.Cause(ctx)
 }
 
-// withdraw removes a call from the queue. It returns false if the call is already part of a batch.
-func (c *Coalescer[Q, A]) withdraw(queued *call[Q, A]) bool {
+// withdraw removes a call from the queue. It returns false if the queuedCall is already part of a batch.
+func (c *coalescer[Q, A]) withdraw(queued *queuedCall[Q, A]) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	i := slices.Index(c.queue, queued)
@@ -136,15 +135,15 @@ func (c *Coalescer[Q, A]) withdraw(queued *call[Q, A]) bool {
 
 // handOff is called after Do has sent a request on the caller's own goroutine. If other requests
 // were queued in the meantime, it starts the drain goroutine to send them.
-func (c *Coalescer[Q, A]) handOff() {
+func (c *coalescer[Q, A]) handOff() {
 	if c.pending() > 0 {
 		go c.drain()
 	}
 }
 
-// pending returns the length of the queue. If the queue is empty, it also marks the Coalescer as
+// pending returns the length of the queue. If the queue is empty, it also marks the coalescer as
 // idle, and the calling goroutine must stop sending batches.
-func (c *Coalescer[Q, A]) pending() int {
+func (c *coalescer[Q, A]) pending() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.busy = len(c.queue) > 0
@@ -153,7 +152,7 @@ func (c *Coalescer[Q, A]) pending() int {
 
 // drain sends batches until the queue is empty. It runs on its own goroutine, so that each caller
 // can return as soon as it has its response.
-func (c *Coalescer[Q, A]) drain() {
+func (c *coalescer[Q, A]) drain() {
 	for n := c.pending(); n > 0; n = c.pending() {
 		if c.MaxLinger > 0 {
 			n = c.linger()
@@ -188,7 +187,7 @@ func (c *Coalescer[Q, A]) drain() {
 }
 
 // linger waits for the callers of the previous batch, and returns the length of the queue.
-func (c *Coalescer[Q, A]) linger() int {
+func (c *coalescer[Q, A]) linger() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	left := c.lingerTimeLocked()
@@ -218,7 +217,7 @@ func (c *Coalescer[Q, A]) linger() int {
 }
 
 // lingerTimeLocked returns how much longer the next batch may wait for the callers of the previous batch.
-func (c *Coalescer[Q, A]) lingerTimeLocked() time.Duration {
+func (c *coalescer[Q, A]) lingerTimeLocked() time.Duration {
 	if len(c.queue) >= c.callers || c.Callers == nil && (c.callers < minLingerCallers || c.callers > maxLingerCallers) {
 		return 0
 	}
@@ -234,7 +233,7 @@ const (
 )
 
 // pause waits for MinGap if n requests are queued and the current burst is over.
-func (c *Coalescer[Q, A]) pause(n int) {
+func (c *coalescer[Q, A]) pause(n int) {
 	if n > 1 && (c.Burst == nil || time.Since(c.burstBegan) >= c.Burst()) {
 		time.Sleep(c.MinGap - time.Since(c.lastSent))
 	}
@@ -244,7 +243,7 @@ func (c *Coalescer[Q, A]) pause(n int) {
 }
 
 // nextBatch removes the next batch from the queue, and returns its calls and their requests.
-func (c *Coalescer[Q, A]) nextBatch() (calls []*call[Q, A], batch []Q) {
+func (c *coalescer[Q, A]) nextBatch() (calls []*queuedCall[Q, A], batch []Q) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, queued := range c.queue {
