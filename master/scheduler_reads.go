@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/keylimit"
 	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/master/keys"
 	"github.com/mwqueue/mw/task"
@@ -385,12 +386,9 @@ func (r reader) dependency(ctx context.Context, id task.ID) board.Answer {
 	if err != nil || exists {
 		return board.Answer{Err: err}
 	}
-	seq, _ := id.Seq()
-	block := task.HistoryOf(seq)
-	data, _, err := r.s.Get(ctx, task.HistoryBlockPath(block))
-	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+	f, err := taskstore.LoadArchived(ctx, r.s, id)
+	if err != nil {
 		return board.Answer{Err: err}
 	}
-	f, ok := task.ParseHistory(block, data).Find(seq)
-	return board.Answer{Deleted: !ok, Ended: ok, Status: f.Status, Since: f.Ended}
+	return board.Answer{Deleted: f.Place == taskstore.Gone, Ended: f.IsFinished(), Status: f.Status, Since: f.Ended}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
@@ -108,28 +109,20 @@ func (w writer) readHook(ctx context.Context, router hookRouter, m board.Move, s
 	if m.Outcome != "" || m.Kind == board.Refuse { // the last attempt has no znode yet, because this move creates it
 		return spec.Hook(id, status, m.Attempt, task.Attempt{Outcome: m.Outcome}), nil
 	}
-	var last task.Attempt
-	n := 0
+	var t taskstore.Snapshot
 	if stat.NumChildren > 0 {
-		names, _, err := w.s.Children(ctx, task.Path(id))
-		if err != nil {
+		t, err = taskstore.Load(ctx, w.s, id, taskstore.Parts{Attempts: 1})
+		if err != nil || t.Place != taskstore.Live {
 			return nil, unlessGone(err)
 		}
-		if n = task.LastAttempt(names); n > 0 {
-			data, _, err := w.s.Get(ctx, task.AttemptPath(id, n))
-			if err != nil {
-				return nil, unlessGone(err)
-			}
-			last = task.ParseAttempt(data)
-		}
 	}
-	return spec.Hook(id, status, n, last), nil
+	return spec.Hook(id, status, t.LastNumber, t.Last().Attempt), nil
 }
 
 // unlessGone returns nil if err means that the znode is missing or cannot be accessed. Otherwise it
 // returns err.
 func unlessGone(err error) error {
-	if errors.Is(err, coordinator.ErrNoNode) || isDefinite(err) {
+	if errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, taskstore.ErrNoTask) || isDefinite(err) {
 		return nil
 	}
 	return err

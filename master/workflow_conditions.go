@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/condition"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
@@ -71,8 +72,7 @@ func (j jobRunner) readFacts(ctx context.Context, c *condition.Condition, spec t
 		if f.Status == "" {
 			return facts, unknownFactError{fmt.Errorf("its dependency %s has been deleted", a.Task)}
 		}
-		before, _ := f.Known()
-		name, step := cmp.Or(before.Step, before.Name), condition.Step{State: condition.StateOf(f.Status)}
+		name, step := cmp.Or(f.Spec.Step, f.Spec.Name), condition.Step{State: condition.StateOf(f.Status)}
 		if slices.Contains(c.Results, name) {
 			if step.Result, err = j.resultText(ctx, f); err != nil {
 				return facts, fmt.Errorf("the result of %.60s: %w", name, err)
@@ -86,15 +86,15 @@ func (j jobRunner) readFacts(ctx context.Context, c *condition.Condition, spec t
 	return facts, nil
 }
 
-// readOutcome is like readFinished, but returns the retry that has succeeded in the task's place, if any.
-func (j jobRunner) readOutcome(ctx context.Context, id task.ID) (task.Finished, error) {
-	f, err := j.readFinished(ctx, id)
+// readOutcome is like loadTask, but returns the retry that has succeeded in the task's place, if any.
+func (j jobRunner) readOutcome(ctx context.Context, id task.ID) (taskstore.Snapshot, error) {
+	f, err := j.loadTask(ctx, id)
 	if err != nil || f.Status == task.StatusDone || f.Status == "" {
 		return f, err
 	}
 	switch o, err := j.retries.Outcome(ctx, j.s, id, lookup.Everything); {
 	case err == nil && o.Succeeded():
-		f, err = j.readFinished(ctx, o.Decider)
+		f, err = j.loadTask(ctx, o.Decider)
 		f.Status = task.StatusDone
 		return f, err
 	case err != nil && !errors.Is(err, lookup.ErrNoTask):
@@ -104,9 +104,9 @@ func (j jobRunner) readOutcome(ctx context.Context, id task.ID) (task.Finished, 
 }
 
 // resultText returns a task's result without surrounding white space.
-func (j jobRunner) resultText(ctx context.Context, f task.Finished) (string, error) {
+func (j jobRunner) resultText(ctx context.Context, f taskstore.Snapshot) (string, error) {
 	var problem string
-	switch a := f.Last; {
+	switch a := f.Last().Attempt; {
 	case len(a.Elements) > 0:
 		problem = "an array has no single result"
 	case a.ResultMasked:
@@ -124,6 +124,6 @@ func (j jobRunner) resultText(ctx context.Context, f task.Finished) (string, err
 
 // allowsFailure reports whether a task in /tasks or the history has [task.Spec].AllowFailure.
 func (r reader) allowsFailure(ctx context.Context, id task.ID) (bool, error) {
-	spec, err := dependency.Reader{Tasks: r.s}.ReadSpec(ctx, id)
+	spec, err := dependency.Reader{Session: r.s}.ReadSpec(ctx, id)
 	return spec.AllowFailure, unlessGone(err)
 }

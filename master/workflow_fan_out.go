@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
@@ -23,9 +24,9 @@ import (
 func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, stored coordinator.Got) (board.JobResult, error) {
 	source := spec.Source(task.EachItem)
 	o, err := j.retries.Outcome(ctx, j.s, source, lookup.Everything)
-	var f task.Finished
+	var f taskstore.Snapshot
 	if err == nil {
-		f, err = j.readFinished(ctx, o.Decider)
+		f, err = j.loadTask(ctx, o.Decider)
 	}
 	if err != nil && !errors.Is(err, lookup.ErrNoTask) {
 		return board.JobResult{}, err
@@ -33,19 +34,20 @@ func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, store
 	fail := func(why any) (board.JobResult, error) {
 		return ending(task.StatusFailed, "cannot fan out over the result of %s: %v", source, why), nil
 	}
-	switch before, _ := f.Known(); {
-	case before.Tolerates(f.Status):
+	last := f.Last().Attempt
+	switch {
+	case f.Spec.Tolerates(f.Status):
 		return skipping(source, "its dependency "+string(source)+" failed, so there are no items"), nil
-	case o.IsArray || len(f.Last.Steps) > 0:
+	case o.IsArray || len(last.Steps) > 0:
 		return fail("it is an array or a workflow, but the items must come from a single task")
-	case f.Status != task.StatusDone || f.Last.Outcome == "" || f.Last.ResultBytes > 0 && f.Last.Artifacts.Result == "":
+	case f.Status != task.StatusDone || last.Outcome == "" || last.ResultBytes > 0 && last.Artifacts.Result == "":
 		return fail("the result is no longer stored; run that task again")
-	case f.Last.ResultMasked:
+	case last.ResultMasked:
 		return fail(attempts.MaskedResultWarning + "; use a secret that does not occur in the items, and run that task again")
-	case f.Last.ResultBytes > maxFanOutBytes:
-		return fail(fmt.Sprintf("it has %d bytes, but at most %d MiB are allowed; list file names instead of their contents", f.Last.ResultBytes, maxFanOutBytes>>20))
+	case last.ResultBytes > maxFanOutBytes:
+		return fail(fmt.Sprintf("it has %d bytes, but at most %d MiB are allowed; list file names instead of their contents", last.ResultBytes, maxFanOutBytes>>20))
 	}
-	result, err := j.loadResult(ctx, f.Last)
+	result, err := j.loadResult(ctx, last)
 	if dependency.IsPermanent(err) {
 		return fail(err)
 	} else if err != nil {
@@ -91,7 +93,7 @@ func (j jobRunner) loadResult(ctx context.Context, a task.Attempt) ([]byte, erro
 	blobs := blobstore.NewClient(func(context.Context) (*coordinator.Session, error) { return j.s, nil }, j.servers)
 	defer blobs.Close()
 	if a.ResultBytes > 0 {
-		reader := dependency.Reader{Tasks: j.s, Session: j.s, Blobs: blobs}
+		reader := dependency.Reader{Session: j.s, Blobs: blobs}
 		if err := reader.CheckUploaded(ctx, a, a.Artifacts.Result); err != nil {
 			return nil, err
 		}

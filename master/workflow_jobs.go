@@ -11,7 +11,9 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 )
@@ -52,12 +54,10 @@ func (j jobRunner) run(ctx context.Context, job board.Job) board.JobResult {
 	var pause coordinator.Backoff
 	for {
 		result, err := j.advance(ctx, job)
-		isTemporary := errors.Is(err, coordinator.ErrNoServer) || errors.Is(err, coordinator.ErrTryLater) ||
-			errors.Is(err, coordinator.ErrUnknownOutcome) || errors.Is(err, coordinator.ErrBadVersion)
 		if err == nil {
 			return result
 		}
-		if !isTemporary || pause.Wait(ctx) != nil {
+		if !attempts.IsTemporary(err) || pause.Wait(ctx) != nil {
 			return board.JobResult{Err: err}
 		}
 	}
@@ -181,25 +181,18 @@ func (j jobRunner) examineSteps(ctx context.Context, job board.Job, m workflow.M
 // the unfinished function.
 func (j jobRunner) readStatuses(ctx context.Context, ids []task.ID, unfinished func(task.ID)) (steps []workflow.FinishedStep, err error) {
 	for some := range slices.Chunk(ids, readBatch) {
-		var reads []coordinator.Read
-		for _, id := range some {
-			reads = append(reads, coordinator.ReadData(task.StatusPath(id)), coordinator.ReadChildren(task.Path(id)))
+		tasks, err := taskstore.LoadEach(ctx, j.s, some, taskstore.Parts{})
+		if err != nil {
+			return nil, err
 		}
-		got := j.s.ReadEach(ctx, reads)
-		for i, id := range some {
-			switch status, children := got[2*i], got[2*i+1]; {
-			case status.Err == nil:
-				steps = append(steps, workflow.FinishedStep{ID: id, Status: task.ParseStatus(status.Bytes)})
-			case cmp.Or(unlessMissing(status.Err), unlessMissing(children.Err)) != nil:
-				return nil, errors.Join(status.Err, children.Err)
-			case children.Err == nil:
-				unfinished(id)
+		for _, t := range tasks {
+			switch {
+			case t.Denied != nil:
+				return nil, t.Denied
+			case t.Place == taskstore.Live && !t.IsFinished():
+				unfinished(t.ID)
 			default:
-				f, err := j.readFinished(ctx, id)
-				if err != nil {
-					return nil, err
-				}
-				steps = append(steps, workflow.FinishedStep{ID: id, Status: f.Status})
+				steps = append(steps, workflow.FinishedStep{ID: t.ID, Status: t.Status})
 			}
 		}
 	}
@@ -210,39 +203,22 @@ func (j jobRunner) readStatuses(ctx context.Context, ids []task.ID, unfinished f
 // because of a task that is missing from the succeeded map, it adds that task. An allowed failure is
 // entered as a success.
 func (j jobRunner) readFailure(ctx context.Context, s *workflow.FinishedStep, succeeded map[task.ID]bool) error {
-	f, err := j.readFinished(ctx, s.ID)
-	spec, _ := f.Known()
-	s.Name, s.Last = cmp.Or(spec.Step, spec.Name), f.Last
-	succeeded[s.ID] = spec.Tolerates(s.Status)
-	if _, known := succeeded[f.Last.SkippedFor]; err != nil || known || f.Last.SkippedFor == "" {
+	f, err := j.loadTask(ctx, s.ID)
+	s.Name, s.Last = cmp.Or(f.Spec.Step, f.Spec.Name), f.Last().Attempt
+	succeeded[s.ID] = f.Spec.Tolerates(s.Status)
+	if _, known := succeeded[s.Last.SkippedFor]; err != nil || known || s.Last.SkippedFor == "" {
 		return err
 	}
-	cause, err := j.readFinished(ctx, f.Last.SkippedFor)
-	succeeded[f.Last.SkippedFor] = cause.Status == task.StatusDone
+	cause, err := j.loadTask(ctx, s.Last.SkippedFor)
+	succeeded[s.Last.SkippedFor] = cause.Status == task.StatusDone
 	return err
 }
 
-// readFinished reads a task's spec, status and last attempt from /tasks or the history. The status is
-// empty if the task is unfinished or does not exist.
-func (j jobRunner) readFinished(ctx context.Context, id task.ID) (f task.Finished, err error) {
-	got := j.s.ReadEach(ctx, []coordinator.Read{coordinator.ReadData(task.StatusPath(id)), coordinator.ReadData(task.Path(id)), coordinator.ReadChildren(task.Path(id))})
-	status, spec, children := got[0], got[1], got[2]
-	if err = cmp.Or(unlessMissing(status.Err), spec.Err, children.Err); err == nil {
-		f = task.Finished{ID: id, Spec: task.Inline(spec.Bytes), Attempts: task.LastAttempt(children.Names)}
+// loadTask loads a task with its last attempt. The status is empty if the task is unfinished or does not exist.
+func (j jobRunner) loadTask(ctx context.Context, id task.ID) (taskstore.Snapshot, error) {
+	t, err := taskstore.Load(ctx, j.s, id, taskstore.Parts{Attempts: 1})
+	if errors.Is(err, taskstore.ErrNoTask) {
+		return t, nil
 	}
-	if err == nil && status.Err == nil {
-		f.Status, f.Ended = task.ParseStatus(status.Bytes), status.Stat.Ctime
-	}
-	if f.Attempts > 0 {
-		var data []byte
-		data, _, err = j.s.Get(ctx, task.AttemptPath(id, f.Attempts))
-		f.Last = task.ParseAttempt(data)
-	}
-	if !errors.Is(err, coordinator.ErrNoNode) {
-		return f, err
-	}
-	seq, _ := id.Seq()
-	data, _, err := j.s.Get(ctx, task.HistoryBlockPath(task.HistoryOf(seq)))
-	f, _ = task.ParseHistory(task.HistoryOf(seq), data).Find(seq)
-	return f, unlessMissing(err)
+	return t, err
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 )
@@ -48,14 +49,13 @@ func (j jobRunner) supervise(ctx context.Context, job board.Job, spec task.Spec,
 // met. Every master derives the same time.
 func (j jobRunner) startTime(ctx context.Context, spec task.Spec, start time.Time) (time.Time, error) {
 	for _, a := range spec.Before() {
-		f, err := j.readFinished(ctx, a.Task)
-		before, _ := f.Known()
-		isMet := a.If.MetBy(f.Status) || before.Tolerates(f.Status)
+		f, err := j.loadTask(ctx, a.Task)
+		isMet := a.If.MetBy(f.Status) || f.Spec.Tolerates(f.Status)
 		if err == nil && !isMet {
 			f, err = j.readOutcome(ctx, a.Task)
 			isMet = a.If.MetBy(f.Status)
 		}
-		if isUnfinished := f.ID != "" && f.Status == ""; err != nil || isUnfinished || !isMet {
+		if isUnfinished := f.Place != taskstore.Gone && f.Status == ""; err != nil || isUnfinished || !isMet {
 			return time.Time{}, err
 		}
 		start = laterOf(start, f.Ended)

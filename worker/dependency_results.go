@@ -37,7 +37,7 @@ type dependencyReader struct {
 
 func (w *Worker) dependencyReader(a *attempt) dependencyReader {
 	return dependencyReader{counterparts: a.counterparts, dir: a.afterDir, isFinally: a.spec.Finally, Reader: dependency.Reader{
-		Tasks: a.tasks, Session: a.session, Retries: &w.retries, Servers: w.cfg.Coordinator.Servers, Blobs: w.blobs, Patience: downloadPatience, Tree: a.tree,
+		Session: a.session, Retries: &w.retries, Servers: w.cfg.Coordinator.Servers, Blobs: w.blobs, Patience: downloadPatience, Tree: a.tree,
 	}}
 }
 

@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/mwqueue/mw/internal/data/dependency"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -16,10 +17,11 @@ const endedSuffix = ".ended"
 // writeEndedOutput gives a hook the output of the task that triggered it. The worker reads the
 // output with its own credentials, because the hook's command may have none.
 func (w *Worker) writeEndedOutput(ctx context.Context, a *attempt) error {
-	last, found, err := dependency.LastAttempt(ctx, a.tasks, a.spec.HookOf)
+	last, place, err := w.dependencyReader(a).LastAttempt(ctx, a.spec.HookOf)
 	if err != nil && !isPermanent(err) {
 		return fmt.Errorf("read the output of %s: %w", a.spec.HookOf, err)
 	}
+	found := place != taskstore.Gone
 	if a.endedCause = new(dependency.Cause); found {
 		*a.endedCause = w.dependencyReader(a).FailureCause(ctx, a.spec.HookOf, last)
 	}

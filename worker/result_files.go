@@ -123,7 +123,7 @@ func readResultFile(path string, limit int) ([]byte, error) {
 	return result, nil
 }
 
-// resultReader is the part of a session that is needed to read the results of other tasks.
+// resultReader is the part of a session that an attempt reads its inputs with.
 type resultReader interface {
 	Get(ctx context.Context, path string) ([]byte, coordinator.Stat, error)
 	Children(ctx context.Context, path string) ([]string, coordinator.Stat, error)

@@ -70,7 +70,7 @@ type attempt struct {
 
 	grant // set by Worker.authorize
 
-	tasks    resultReader // reads the results of dependencies
+	tasks    resultReader // reads secrets, values and earlier attempts
 	afterDir string       // directory with the results of dependencies; empty if there are none
 
 	maskedInput task.ID // a dependency whose result in afterDir was changed by masking

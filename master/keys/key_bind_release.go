@@ -15,6 +15,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 	"github.com/mwqueue/mw/task"
 )
@@ -84,16 +85,11 @@ func taskExists(ctx context.Context, s *coordinator.Session, k task.Key, czxid i
 	if errors.Is(err, coordinator.ErrNoAuth) { // only an existing znode has an ACL
 		return true, nil
 	}
-	n, ok := task.ParseSeq(string(k.Task))
-	if err != nil || exists || !ok {
+	if err != nil || exists {
 		return exists, err
 	}
-	data, _, err := s.Get(ctx, task.HistoryBlockPath(task.HistoryOf(n)))
-	if errors.Is(err, coordinator.ErrNoNode) {
-		return false, nil
-	}
-	_, found := task.ParseHistory(task.HistoryOf(n), data).Find(n)
-	return found, err
+	t, err := taskstore.LoadArchived(ctx, s, k.Task)
+	return t.Place == taskstore.Archived, err
 }
 
 // maxProbes is the maximum number of task numbers that probeTask checks. A key records the next

@@ -104,7 +104,7 @@ func (w *Worker) readSharedInputs(ctx context.Context, j *job, ahead int) (*shar
 }
 
 func (w *Worker) dependencyReader() dependency.Reader {
-	return dependency.Reader{Tasks: w.s, Session: w.s, Retries: &w.retries, Servers: w.servers, Blobs: w.store.reads, Patience: storePatience, Tree: attempts.TreeID(w.tasks)}
+	return dependency.Reader{Session: w.s, Retries: &w.retries, Servers: w.servers, Blobs: w.store.reads, Patience: storePatience, Tree: attempts.TreeID(w.tasks)}
 }
 
 // readResult fills r with at most about limit bytes. It returns false for a dependency that does not exist and

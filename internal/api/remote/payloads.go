@@ -11,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/data/dependency"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -71,8 +72,8 @@ func (w *Worker) readEnded(ctx context.Context, j *job) (*api.EndedTask, error) 
 	if err != nil || spec.Owner != j.spec.Owner {
 		return nil, err
 	}
-	last, found, err := dependency.LastAttempt(ctx, w.s, id)
-	if err != nil || !found {
+	last, place, err := w.dependencyReader().LastAttempt(ctx, id)
+	if err != nil || place == taskstore.Gone {
 		return nil, err
 	}
 	ended := &api.EndedTask{Handler: spec.Handler, Error: last.Error, Stderr: last.Stderr}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/record/restorelog"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -82,11 +82,8 @@ func (c *Client) readOrigin(ctx context.Context, namespace string) (o origin, er
 		if exists || err != nil {
 			return err
 		}
-		data, _, err := s.Get(ctx, task.HistoryBlockPath(task.HistoryOf(n)))
-		if errors.Is(err, coordinator.ErrNoNode) {
-			return nil
-		}
-		if f, _ := task.ParseHistory(task.HistoryOf(n), data).Find(n); !f.Submitted.IsZero() {
+		f, err := taskstore.LoadArchived(ctx, s, n.TaskID())
+		if !f.Submitted.IsZero() {
 			o.submitted = f.Submitted.UnixMilli()
 		}
 		return err

@@ -309,7 +309,7 @@ func missingElements(a finishedArray, states []array.Letter, known []bool, unrea
 // fetchRecords passes every worker's records of an array's elements to the read function. The first
 // result is the last error from a worker, and the second is any other error.
 func (d Reader) fetchRecords(ctx context.Context, a finishedArray, read func(int, task.Attempt) error) (unreachable, err error) {
-	instances, _, err := d.Tasks.Children(ctx, task.WorkersPath)
+	instances, _, err := d.Session.Children(ctx, task.WorkersPath)
 	if err != nil {
 		return nil, err
 	}

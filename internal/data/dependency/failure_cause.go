@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -38,7 +39,7 @@ func (d Reader) FailureCause(ctx context.Context, id task.ID, last task.Attempt)
 	ctx, cancel := context.WithTimeout(ctx, alertPatience)
 	defer cancel()
 	if step := workflow.BlamedStep(last); step != "" {
-		if attempt, found, _ := LastAttempt(ctx, d.Tasks, step); found {
+		if attempt, place, _ := d.LastAttempt(ctx, step); place != taskstore.Gone {
 			id, last = step, attempt
 		}
 	}

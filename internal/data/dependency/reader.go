@@ -16,6 +16,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -36,12 +37,6 @@ func IsPermanent(err error) bool {
 		func(permanent error) bool { return errors.Is(err, permanent) })
 }
 
-// A TaskReader is the part of a session that reads the znodes of tasks.
-type TaskReader interface {
-	Get(ctx context.Context, path string) ([]byte, coordinator.Stat, error)
-	Children(ctx context.Context, path string) ([]string, coordinator.Stat, error)
-}
-
 // A BlobReader is a [blobstore.Client] or a [blobstore.ReadBreaker].
 type BlobReader interface {
 	NewElementReader(store blob.Store, namespace string, last int) *blobstore.ElementReader
@@ -51,7 +46,6 @@ type BlobReader interface {
 
 // A Reader reads results. It retries temporary errors until the context is done or the session is lost.
 type Reader struct {
-	Tasks    TaskReader
 	Session  *coordinator.Session
 	Retries  *lookup.Finder
 	Servers  []string // the addresses of ZooKeeper
@@ -73,8 +67,8 @@ func needsSuccess(a task.After) bool { return a.If == "" || a.If == task.IfDone 
 // be missing and is, it returns neither.
 func (d Reader) Resolve(ctx context.Context, a task.After) (task.ID, *task.Attempt, error) {
 	id := a.Task
-	last, found, err := lastAttempt(ctx, d.Tasks, id)
-	if err == nil && found && needsSuccess(a) && last.Outcome != task.OutcomeDone {
+	last, place, err := d.LastAttempt(ctx, id)
+	if place != taskstore.Gone && needsSuccess(a) && last.Outcome != task.OutcomeDone {
 		var o retries.Outcome
 		err = attempts.RetryTemporary(ctx, func() (err error) {
 			o, err = d.Retries.Outcome(ctx, d.Session, id, lookup.Everything)
@@ -86,7 +80,7 @@ func (d Reader) Resolve(ctx context.Context, a task.After) (task.ID, *task.Attem
 		}
 		switch {
 		case errors.Is(err, lookup.ErrNoTask):
-			found, err = false, nil
+			place, err = taskstore.Gone, nil
 		case err != nil:
 		case o.Failed() && !spec.Tolerates(o.Status): // the master has seen a successful retry, which was deleted since
 			return "", nil, MissingError(fmt.Sprintf("the result of %s is missing: its state is %s, and it has no successful retry", id, o.Status))
@@ -94,61 +88,37 @@ func (d Reader) Resolve(ctx context.Context, a task.After) (task.ID, *task.Attem
 			return id, nil, nil
 		case o.Decider != id:
 			id = o.Decider
-			last, found, err = lastAttempt(ctx, d.Tasks, id)
+			last, place, err = d.LastAttempt(ctx, id)
 		}
 	}
 	switch {
 	case err != nil:
 		return "", nil, err
-	case !found && a.If == task.IfAny: // this condition accepts a dependency that does not exist
+	case place == taskstore.Gone && a.If == task.IfAny: // this condition accepts a dependency that does not exist
 		return "", nil, nil
-	case !found:
+	case place == taskstore.Gone:
 		return "", nil, MissingError(fmt.Sprintf("the result of %s is missing: the task was deleted or has left the history", id))
-	case len(last.Elements) > 0 && !last.isArchived:
+	case len(last.Elements) > 0 && place == taskstore.Live:
 		return id, nil, nil
 	case len(last.Elements) > 0:
 		if c := array.ParseCounts(last.Elements); c.Done+c.Failed+c.TimedOut > 0 {
 			return "", nil, errElementsGone(id)
 		}
 	}
-	return id, &last.Attempt, nil
+	return id, &last, nil
 }
 
-// A finalAttempt is the last attempt of a finished task. It is empty if the task never ran.
-type finalAttempt struct {
-	task.Attempt
-	isArchived bool // the task is in the history
-}
-
-// lastAttempt reads the last attempt of a finished task, from the task's znodes or else from the
-// task history.
-func lastAttempt(ctx context.Context, s TaskReader, id task.ID) (last finalAttempt, found bool, err error) {
-	err = attempts.RetryTemporary(ctx, func() (err error) {
-		last, found, err = tryLastAttempt(ctx, s, id)
+// LastAttempt reads the last attempt of a finished task. The attempt is empty if the task never ran.
+func (d Reader) LastAttempt(ctx context.Context, id task.ID) (task.Attempt, taskstore.Place, error) {
+	var t taskstore.Snapshot
+	err := attempts.RetryTemporary(ctx, func() (err error) {
+		t, err = taskstore.Completions(ctx, d.Session, []task.ID{id})[0].Load(ctx, d.Session, id)
 		return err
 	})
-	return last, found, err
-}
-
-func tryLastAttempt(ctx context.Context, s TaskReader, id task.ID) (last finalAttempt, found bool, err error) {
-	names, _, err := s.Children(ctx, task.Path(id))
-	if n := task.LastAttempt(names); err == nil && n > 0 {
-		var data []byte
-		if data, _, err = s.Get(ctx, task.AttemptPath(id, n)); err == nil {
-			return finalAttempt{Attempt: task.ParseAttempt(data)}, true, nil
-		}
+	if err != nil && !errors.Is(err, taskstore.ErrNoTask) {
+		return task.Attempt{}, taskstore.Gone, err
 	}
-	if err == nil || !errors.Is(err, coordinator.ErrNoNode) {
-		return last, err == nil, err
-	}
-	seq, _ := id.Seq()
-	block := task.HistoryOf(seq)
-	data, _, err := s.Get(ctx, task.HistoryBlockPath(block))
-	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
-		return last, false, err
-	}
-	f, found := task.ParseHistory(block, data).Find(seq)
-	return finalAttempt{f.Last, true}, found, nil
+	return t.Last().Attempt, t.Place, nil
 }
 
 // LoadResult returns an attempt's result, which may be in the blob store.
@@ -172,34 +142,23 @@ func (d Reader) LoadResult(ctx context.Context, name task.ID, r task.Attempt) ([
 	return r.Result, err
 }
 
-// ReadSpec reads a task's spec from /tasks or the history. A missing task has the zero spec.
-func (d Reader) ReadSpec(ctx context.Context, id task.ID) (task.Spec, error) {
-	data, found, err := d.get(ctx, task.Path(id))
-	if found || err != nil {
-		spec, _ := task.ParseSpec(data) // an invalid spec has no name
-		return spec, err
-	}
-	seq, _ := id.Seq()
-	data, _, err = d.get(ctx, task.HistoryBlockPath(task.HistoryOf(seq)))
-	f, _ := task.ParseHistory(task.HistoryOf(seq), data).Find(seq)
-	spec, _ := f.Known()
+// ReadSpec is like [taskstore.Spec], but retries temporary errors.
+func (d Reader) ReadSpec(ctx context.Context, id task.ID) (spec task.Spec, err error) {
+	err = attempts.RetryTemporary(ctx, func() (err error) {
+		spec, err = taskstore.Spec(ctx, d.Session, id)
+		return err
+	})
 	return spec, err
 }
 
 // get reads a znode. It retries temporary errors until ctx is done.
 func (d Reader) get(ctx context.Context, path string) (data []byte, found bool, err error) {
 	err = attempts.RetryTemporary(ctx, func() (err error) {
-		data, _, err = d.Tasks.Get(ctx, path)
+		data, _, err = d.Session.Get(ctx, path)
 		return err
 	})
 	if errors.Is(err, coordinator.ErrNoNode) {
 		return nil, false, nil
 	}
 	return data, err == nil, err
-}
-
-// LastAttempt reads the last attempt of a finished task. The attempt is empty if the task never ran.
-func LastAttempt(ctx context.Context, s TaskReader, id task.ID) (_ task.Attempt, found bool, err error) {
-	last, found, err := lastAttempt(ctx, s, id)
-	return last.Attempt, found, err
 }

@@ -33,7 +33,7 @@ func (d Reader) CheckUploaded(ctx context.Context, r task.Attempt, ref string) e
 	if recovering, err := blobstore.IsRecovering(ctx, d.Session, spoolGrace); recovering || err != nil {
 		return cmp.Or(err, pending)
 	}
-	instances, _, err := d.Tasks.Children(ctx, task.WorkersPath)
+	instances, _, err := d.Session.Children(ctx, task.WorkersPath)
 	for _, instance := range instances {
 		if task.InstanceName(instance) != name {
 			continue

@@ -59,3 +59,10 @@ func fillArchived(ctx context.Context, s *coordinator.Session, all []Snapshot) e
 	}
 	return g.Wait()
 }
+
+// LoadArchived returns the snapshot of a task that is known not to be in /tasks. The task may be [Gone].
+func LoadArchived(ctx context.Context, s *coordinator.Session, id task.ID) (Snapshot, error) {
+	one := []Snapshot{{ID: id}}
+	err := fillArchived(ctx, s, one)
+	return one[0], err
+}

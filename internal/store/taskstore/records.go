@@ -26,6 +26,17 @@ func Specs(ctx context.Context, s *coordinator.Session, ids ...task.ID) []coordi
 	return readEach(ctx, s, ids, func(id task.ID) coordinator.Read { return coordinator.ReadData(task.Path(id)) })
 }
 
+// Spec reads the spec of a live or archived task. A missing task has the zero spec.
+func Spec(ctx context.Context, s *coordinator.Session, id task.ID) (task.Spec, error) {
+	data, _, err := s.Get(ctx, task.Path(id))
+	if errors.Is(err, coordinator.ErrNoNode) {
+		t, err := LoadArchived(ctx, s, id)
+		return t.Spec, err
+	}
+	spec, _ := task.ParseSpec(data) // an invalid spec has no name
+	return spec, err
+}
+
 // Stats is like [Specs], but reads no data.
 func Stats(ctx context.Context, s *coordinator.Session, ids ...task.ID) []coordinator.Got {
 	return readEach(ctx, s, ids, func(id task.ID) coordinator.Read { return coordinator.ReadExists(task.Path(id)) })

@@ -28,7 +28,7 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"internal/store/taskstore", "internal/policy/placement internal/policy/workflow coordinator task/...", "all roles share the task store"},
 	{"internal/store/lookup", "internal/store/taskstore internal/policy/retries coordinator task/...", "all roles share the search for retries"},
 
-	{"internal/data/blobstore", "coordinator task/... direct metrics internal/store/attempts", "every role uses the blob store"},
+	{"internal/data/blobstore", "coordinator task/... direct metrics internal/store/attempts internal/store/taskstore", "every role uses the blob store"},
 
 	// Pure packages, which do no I/O.
 	{"internal/policy/workflow", "task/...", "the rules of workflows are pure"},
