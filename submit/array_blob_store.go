@@ -97,7 +97,7 @@ func (a *Array) fetchElements(ctx context.Context, some []array.Range, query str
 			}
 			advance(gap.Len())
 			if e, found := store.find(ctx, gap.First); !found {
-				missing = appendRange(missing, gap)
+				missing = retries.AppendRange(missing, gap)
 			} else if err := store.read(ctx, e, read); err != nil {
 				return err
 			}
@@ -289,7 +289,7 @@ func (a *Array) elementsWithFiles(ctx context.Context, progress *array.Progress,
 		switch state := progress.At(e.Position); {
 		case !state.Ended():
 		case !state.Matches(e.Attempt) || strings.Contains(e.Error, "files not kept"):
-			lost = appendRange(lost, array.Range{First: e.Position, Last: e.Position})
+			lost = retries.AppendRange(lost, array.Range{First: e.Position, Last: e.Position})
 		case e.Files > 0:
 			e.Result = nil
 			all = append(all, elementFiles{Element: e, run: a.id})

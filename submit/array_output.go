@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -85,27 +86,6 @@ func (a *Array) fetchFromWorkers(ctx context.Context, some []array.Range, query 
 		}
 	}
 	return errors.Join(failed...)
-}
-
-// subtractRanges returns the elements that are in the first list of ranges but not in the second.
-// Both lists must be sorted.
-func subtractRanges(all, some []array.Range) (left []array.Range) {
-	for _, r := range all {
-		for len(some) > 0 && r.First <= r.Last && some[0].First <= r.Last {
-			if some[0].First > r.First {
-				left = append(left, array.Range{First: r.First, Last: some[0].First - 1})
-			}
-			r.First = max(r.First, some[0].Last+1)
-			if some[0].Last > r.Last {
-				break
-			}
-			some = some[1:]
-		}
-		if r.First <= r.Last {
-			left = append(left, r)
-		}
-	}
-	return left
 }
 
 // isAfter reports whether e is a later attempt than the other attempt, according to the workers'
@@ -345,12 +325,7 @@ type Failure struct {
 }
 
 // Count returns the number of elements in the group.
-func (f Failure) Count() (n int) {
-	for _, r := range f.Elements {
-		n += r.Len()
-	}
-	return n
-}
+func (f Failure) Count() int { return countOf(f.Elements) }
 
 // Failures summarizes why the elements of an array failed.
 type Failures struct {
@@ -379,7 +354,7 @@ func (a *Array) Failures(ctx context.Context) (f Failures, err error) {
 		if ways[key] == nil {
 			ways[key] = &way
 		}
-		ways[key].Elements = appendRange(ways[key].Elements, r)
+		ways[key].Elements = retries.AppendRange(ways[key].Elements, r)
 		f.Looked += r.Len()
 	}
 	var known []array.Range
@@ -391,11 +366,11 @@ func (a *Array) Failures(ctx context.Context) (f Failures, err error) {
 		e, at := last[position], array.Range{First: position, Last: position}
 		text := cmp.Or(string(e.Stderr), e.Error)
 		add(Failure{How: e.How(), Exit: e.Exit, Text: array.Unfill(text, *a.Spec.Array, position, value)}, at)
-		known = appendRange(known, at)
+		known = retries.AppendRange(known, at)
 	}
 	for _, l := range []array.Letter{array.Dead, array.Lost} { // dead and lost elements have no attempt record on any worker
 		some := slices.Collect(progress.Ranges(0, func(is array.Letter) bool { return is == l }))
-		for _, r := range subtractRanges(some, known) {
+		for _, r := range retries.Subtract(some, known) {
 			add(Failure{How: string(l.Status()), Text: "their workers died"}, r)
 		}
 	}

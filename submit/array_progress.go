@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -143,21 +144,12 @@ func (r *progressReader) load(k int, data []byte) (ended []array.Range, err erro
 		}
 		for l, n := range r.progress.Letters(array.Range{First: i, Last: at - 1}).All() {
 			if l.Ended() && l != array.NotChosen {
-				ended = appendRange(ended, array.Range{First: i, Last: i + n - 1})
+				ended = retries.AppendRange(ended, array.Range{First: i, Last: i + n - 1})
 			}
 			i += n
 		}
 	}
 	return ended, nil
-}
-
-// appendRange appends r to all, merging it with the last range if the two are adjacent.
-func appendRange(all []array.Range, r array.Range) []array.Range {
-	if n := len(all); n > 0 && all[n-1].Last+1 == r.First {
-		all[n-1].Last = r.Last
-		return all
-	}
-	return append(all, r)
 }
 
 // Counts returns the number of elements in each state. It returns the same errors as [Array.Progress].

@@ -175,8 +175,7 @@ func dependencyLevels(members []Member) (levels [][]int, err error) {
 	if len(members) == 0 {
 		return nil, errors.New("submit: no tasks")
 	}
-	open, next := make([]int, len(members)), make([][]int, len(members))
-	var level []int
+	graph := task.Workflow{Plan: make([]task.Step, len(members))}
 	for i, m := range members {
 		if err := m.Spec.Validate(); err != nil {
 			return nil, fmt.Errorf("submit: %s: %w", m.Name, err)
@@ -185,25 +184,11 @@ func dependencyLevels(members []Member) (levels [][]int, err error) {
 			return nil, fmt.Errorf("submit: %s has %d dependencies, but at most %d are allowed", m.Name, n, task.MaxAfter)
 		}
 		for _, a := range m.After {
-			next[a.Member] = append(next[a.Member], i)
-		}
-		if open[i] = len(m.After); open[i] == 0 {
-			level = append(level, i)
+			graph.Plan[i].After = append(graph.Plan[i].After, task.StepAfter{Step: a.Member})
 		}
 	}
-	for n := 0; n < len(members); n += len(levels[len(levels)-1]) {
-		if len(level) == 0 {
-			return nil, errors.New("submit: the tasks have a dependency cycle")
-		}
-		levels = append(levels, level)
-		level = nil
-		for _, i := range levels[len(levels)-1] {
-			for _, j := range next[i] {
-				if open[j]--; open[j] == 0 {
-					level = append(level, j)
-				}
-			}
-		}
+	if levels, err = graph.Levels(); err != nil {
+		return nil, errors.New("submit: the tasks have a dependency cycle")
 	}
 	return levels, nil
 }

@@ -181,17 +181,9 @@ func checkWorkerSignals(ctx context.Context, s *coordinator.Session, instance st
 	return err
 }
 
-// updateSignalRequests rewrites a worker's requests. It retries after a version conflict or a lost reply.
+// updateSignalRequests rewrites a worker's requests.
 func updateSignalRequests(ctx context.Context, s *coordinator.Session, instance string, update func([]signals.Request) []signals.Request) error {
-	path := task.AssignmentsPath(instance)
-	for {
-		old, stat, err := s.Get(ctx, path)
-		if err != nil {
-			return err
-		}
-		_, err = s.Set(ctx, path, signals.WithRequests(old, update(signals.Requests(old))), stat.Version)
-		if ctx.Err() != nil || !errors.Is(err, coordinator.ErrBadVersion) && !errors.Is(err, coordinator.ErrUnknownOutcome) {
-			return err
-		}
-	}
+	return updateWorkerRecord(ctx, s, instance, func(old []byte) []byte {
+		return signals.WithRequests(old, update(signals.Requests(old)))
+	})
 }

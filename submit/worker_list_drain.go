@@ -181,7 +181,7 @@ func (c *Client) Drain(ctx context.Context, name string, d task.Drain) ([]Worker
 			if !w.Alive && !isRecorded || w.Instance != name && w.Name != name && task.InstanceName(w.Instance) != name {
 				continue
 			}
-			if err := writeDrain(ctx, s, w.Instance, d); errors.Is(err, coordinator.ErrNoNode) {
+			if err := updateWorkerRecord(ctx, s, w.Instance, d.Update); errors.Is(err, coordinator.ErrNoNode) {
 				continue // the worker left after it was listed
 			} else if err != nil {
 				return err
@@ -204,16 +204,17 @@ func (c *Client) Drain(ctx context.Context, name string, d task.Drain) ([]Worker
 	return drained, nil
 }
 
-// writeDrain updates a worker's drain setting. It retries after a version conflict or a lost reply.
-func writeDrain(ctx context.Context, s *coordinator.Session, instance string, d task.Drain) error {
+// updateWorkerRecord rewrites the record that holds a worker's drain setting and signal requests. It retries
+// after a version conflict or a lost reply.
+func updateWorkerRecord(ctx context.Context, s *coordinator.Session, instance string, update func([]byte) []byte) error {
 	path := task.AssignmentsPath(instance)
 	for {
 		old, stat, err := s.Get(ctx, path)
 		if err != nil {
 			return err
 		}
-		_, err = s.Set(ctx, path, d.Update(old), stat.Version)
-		if !errors.Is(err, coordinator.ErrBadVersion) && !errors.Is(err, coordinator.ErrUnknownOutcome) {
+		_, err = s.Set(ctx, path, update(old), stat.Version)
+		if ctx.Err() != nil || !errors.Is(err, coordinator.ErrBadVersion) && !errors.Is(err, coordinator.ErrUnknownOutcome) {
 			return err
 		}
 	}

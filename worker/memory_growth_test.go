@@ -11,7 +11,6 @@ import (
 
 // storedAttempts serves attempt records by path.
 type storedAttempts struct {
-	resultReader
 	byPath map[string][]byte
 }
 

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
 )
@@ -121,12 +120,6 @@ func readResultFile(path string, limit int) ([]byte, error) {
 		return nil, fmt.Errorf("cannot read the result: %w", err)
 	}
 	return result, nil
-}
-
-// resultReader is the part of a session that an attempt reads its inputs with.
-type resultReader interface {
-	Get(ctx context.Context, path string) ([]byte, coordinator.Stat, error)
-	Children(ctx context.Context, path string) ([]string, coordinator.Stat, error)
 }
 
 // withResults calls the run function with result handling. Before the call, it provides the results

@@ -21,6 +21,7 @@ import (
 	"github.com/mwqueue/mw/worker/output"
 	"github.com/mwqueue/mw/worker/progress"
 	"github.com/mwqueue/mw/worker/trace"
+	"github.com/mwqueue/mw/worker/turns"
 )
 
 // These errors are the possible causes (see context.Cause) when an attempt's context is cancelled.
@@ -70,7 +71,7 @@ type attempt struct {
 
 	grant // set by Worker.authorize
 
-	tasks    resultReader // reads secrets, values and earlier attempts
+	tasks    turns.Reader // reads secrets, values and earlier attempts
 	afterDir string       // directory with the results of dependencies; empty if there are none
 
 	maskedInput task.ID // a dependency whose result in afterDir was changed by masking

@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/mwqueue/mw/internal/policy/parent"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -21,10 +22,7 @@ func (t *loanTable) add(attempts, slots int) {
 	t.mu.Lock()
 	t.attempts, t.slots = t.attempts+attempts, t.slots+slots
 	t.mu.Unlock()
-	select {
-	case t.changed <- struct{}{}:
-	default:
-	}
+	wakeup.Send(t.changed)
 }
 
 func (t *loanTable) count() (attempts, slots int) {

@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -104,7 +105,7 @@ func (c *changeWatcher) watch(ctx context.Context, w *Worker, jobs []*job) {
 	if len(jobs) == 0 && c.ranges == nil { // An idle worker must not wait for the rate limit of FollowChildren.
 		go func() {
 			_ = c.s.AwaitAnyChild(ctx, task.AssignmentsPath(w.instance)) // The next read reports the error.
-			wake(c.changed)
+			wakeup.Send(c.changed)
 		}()
 		return
 	}
@@ -123,14 +124,7 @@ func (c *changeWatcher) watch(ctx context.Context, w *Worker, jobs []*job) {
 func notify[T any](changed chan<- struct{}, values <-chan T) {
 	for ok := true; ok; {
 		_, ok = <-values
-		wake(changed)
-	}
-}
-
-func wake(changed chan<- struct{}) {
-	select {
-	case changed <- struct{}{}:
-	default:
+		wakeup.Send(changed)
 	}
 }
 

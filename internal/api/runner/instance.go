@@ -11,6 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 )
 
 const (
@@ -97,10 +98,7 @@ func (i *instance) retry(ctx context.Context, request func() error) (succeeded b
 }
 
 func (i *instance) requestHeartbeat() {
-	select {
-	case i.urgent <- struct{}{}:
-	default:
-	}
+	wakeup.Send(i.urgent)
 }
 
 // sendHeartbeats renews the lease and calls renewed, until the instance ends.

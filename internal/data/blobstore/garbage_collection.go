@@ -255,11 +255,7 @@ func rootsOf(spec []byte) []Root {
 }
 
 func (c *collection) markSchedules(ctx context.Context) error {
-	names, _, err := listChildren(ctx, c.s, task.SchedulesPath)
-	if err != nil {
-		return err
-	}
-	return readChildren(ctx, c.s, task.SchedulesPath, names, func(_ string, got coordinator.Got) error {
+	return readAllChildren(ctx, c.s, task.SchedulesPath, func(_ string, got coordinator.Got) error {
 		schedule, _ := task.ParseSchedule(got.Bytes)
 		return c.mark(ctx, rootsOf([]byte(schedule.Spec)))
 	})

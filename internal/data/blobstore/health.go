@@ -115,18 +115,10 @@ func readEphemerals(ctx context.Context, s *coordinator.Session, parent string, 
 		return err
 	}
 	slices.Sort(names)
-	paths := make([]string, len(names))
-	for i, name := range names {
-		paths[i] = parent + "/" + name
-	}
-	for i, got := range s.GetEach(ctx, paths) {
-		if got.Err == nil {
-			read(names[i], got.Bytes)
-		} else if !errors.Is(got.Err, coordinator.ErrNoNode) {
-			return got.Err
-		}
-	}
-	return nil
+	return readChildren(ctx, s, parent, names, func(name string, got coordinator.Got) error {
+		read(name, got.Bytes)
+		return nil
+	})
 }
 
 // Health combines what the masters and workers have published. It does not access the store.

@@ -136,11 +136,7 @@ func (c *Client) readReferences(ctx context.Context) (all references, err error)
 }
 
 func (r *references) readSchedules(ctx context.Context, s *coordinator.Session) error {
-	names, _, err := listChildren(ctx, s, task.SchedulesPath)
-	if err != nil {
-		return err
-	}
-	return readChildren(ctx, s, task.SchedulesPath, names, func(name string, got coordinator.Got) error {
+	return readAllChildren(ctx, s, task.SchedulesPath, func(name string, got coordinator.Got) error {
 		schedule, _ := task.ParseSchedule(got.Bytes)
 		r.addInputs(Referrer{Schedule: name}, []byte(schedule.Spec))
 		return nil
@@ -192,11 +188,7 @@ func (r *references) readAttempts(ctx context.Context, s *coordinator.Session, o
 }
 
 func (r *references) readHistory(ctx context.Context, s *coordinator.Session, tree string) error {
-	names, _, err := listChildren(ctx, s, task.HistoryPath)
-	if err != nil {
-		return err
-	}
-	return readChildren(ctx, s, task.HistoryPath, names, func(name string, got coordinator.Got) error {
+	return readAllChildren(ctx, s, task.HistoryPath, func(name string, got coordinator.Got) error {
 		n, ok := task.ParseHistoryBlock(name)
 		if !ok {
 			return nil
@@ -214,11 +206,7 @@ func (r *references) readHistory(ctx context.Context, s *coordinator.Session, tr
 func (c *Client) spoolingWorkers(ctx context.Context) (map[string]bool, error) {
 	spooling := map[string]bool{}
 	return spooling, c.withSession(ctx, func(s *coordinator.Session) error {
-		instances, _, err := listChildren(ctx, s, task.WorkersPath)
-		if err != nil {
-			return err
-		}
-		return readChildren(ctx, s, task.WorkersPath, instances, func(instance string, got coordinator.Got) error {
+		return readAllChildren(ctx, s, task.WorkersPath, func(instance string, got coordinator.Got) error {
 			if task.ParseRegistration(got.Bytes).Spooled > 0 {
 				spooling[task.InstanceName(instance)] = true
 			}

@@ -73,3 +73,12 @@ func listChildren(ctx context.Context, s *coordinator.Session, path string) ([]s
 	}
 	return names, stat, err
 }
+
+// readAllChildren is like readChildren, for all current children.
+func readAllChildren(ctx context.Context, s *coordinator.Session, parent string, read func(name string, got coordinator.Got) error) error {
+	names, _, err := listChildren(ctx, s, parent)
+	if err != nil {
+		return err
+	}
+	return readChildren(ctx, s, parent, names, read)
+}

@@ -43,14 +43,7 @@ type Process struct {
 	Env            []string
 }
 
-func (p Process) getenv(name string) (value string) {
-	for _, entry := range p.Env {
-		if v, ok := strings.CutPrefix(entry, name+"="); ok {
-			value = v
-		}
-	}
-	return value
-}
+func (p Process) getenv(name string) string { return step.Getenv(p.Env, name) }
 
 // A session is one call of srun.
 type session struct {

@@ -217,7 +217,7 @@ func withNodeVariables(launcher, node []string, bin string) []string {
 			env = append(env, entry)
 		}
 	}
-	if path := lookup(env, "PATH"); path != "" && !slices.Contains(strings.Split(path, ":"), bin) {
+	if path := Getenv(env, "PATH"); path != "" && !slices.Contains(strings.Split(path, ":"), bin) {
 		env = append(env, "PATH="+bin+":"+path)
 	}
 	return env
@@ -228,7 +228,7 @@ func withNodeVariables(launcher, node []string, bin string) []string {
 func (a *agent) serveTerminal(ctx context.Context) (code int, err error) {
 	return a.serveOne(ctx, func(req Request) Request {
 		env := os.Environ()
-		if term := lookup(req.Env, "TERM"); term != "" {
+		if term := Getenv(req.Env, "TERM"); term != "" {
 			env = append(env, "TERM="+term)
 		}
 		return Request{Argv: a.cfg.Command, Env: env, Ranks: []Rank{{Stdin: true}}, Terminal: req.Terminal}

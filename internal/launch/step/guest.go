@@ -21,7 +21,7 @@ type guestConfig struct {
 //
 // NB: the agent itself has no MW_TASK_ID. Otherwise the guard could kill the job's daemons when the agent exits.
 func GuestEnv(job []string, cfg AgentConfig) []string {
-	data, _ := json.Marshal(guestConfig{cfg, lookup(job, "MW_TASK_ID")}) // All fields can be encoded.
+	data, _ := json.Marshal(guestConfig{cfg, Getenv(job, "MW_TASK_ID")}) // All fields can be encoded.
 	env := slices.DeleteFunc(slices.Clone(job), func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")
 		describesJob := strings.HasPrefix(name, "SLURM") || strings.HasPrefix(name, "MW_") || slices.Contains(gpuVariables, name)

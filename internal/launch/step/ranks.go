@@ -129,7 +129,7 @@ func startRank(req *Request, rank Rank, withTerminal bool) (_ *process, err erro
 	if err != nil {
 		return nil, fmt.Errorf("working directory: %w", err)
 	}
-	cmd := &exec.Cmd{Path: findProgram(argv[0], lookup(env, "PATH"), dir), Args: argv, Dir: dir, Env: append(env, "PWD="+dir), SysProcAttr: rankAttributes()}
+	cmd := &exec.Cmd{Path: findProgram(argv[0], Getenv(env, "PATH"), dir), Args: argv, Dir: dir, Env: append(env, "PWD="+dir), SysProcAttr: rankAttributes()}
 	if unix.Access(cmd.Path, unix.X_OK) == nil { // Otherwise Start reports the reason.
 		cmd.Path, cmd.Args = req.Limits.Wrap(cmd.Path, argv)
 	}
@@ -197,8 +197,8 @@ func findProgram(name, path, dir string) string {
 	return inDir(name)
 }
 
-// lookup returns the last value of a variable in env.
-func lookup(env []string, name string) (value string) {
+// Getenv returns the last value of a variable in env.
+func Getenv(env []string, name string) (value string) {
 	for _, entry := range env {
 		if v, ok := strings.CutPrefix(entry, name+"="); ok {
 			value = v
@@ -214,7 +214,7 @@ var gpuVariables = []string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"}
 // variable unchanged if the script has already removed one of those positions.
 func selectGPUs(env []string, positions []int) []string {
 	for _, name := range gpuVariables {
-		list := lookup(env, name)
+		list := Getenv(env, name)
 		all := strings.Split(list, ",")
 		if positions == nil || list == "" || slices.ContainsFunc(positions, func(i int) bool { return i < 0 || i >= len(all) }) {
 			continue

@@ -15,13 +15,13 @@ var ThreadVariables = []string{
 // WithoutWorkerThreads removes the thread variables that a worker has set, so that a job does not inherit the size of
 // the task that submits it. A worker sets all of them to one value. Variables with another value are kept.
 func WithoutWorkerThreads(env []string) []string {
-	isUnset := func(name string) bool { return lookup(env, name) == "" }
+	isUnset := func(name string) bool { return Getenv(env, name) == "" }
 	if isUnset("MW_TASK_ID") || slices.ContainsFunc(ThreadVariables, isUnset) {
 		return env
 	}
 	counts := make(map[string]int)
 	for _, name := range ThreadVariables {
-		counts[lookup(env, name)]++
+		counts[Getenv(env, name)]++
 	}
 	return slices.DeleteFunc(slices.Clone(env), func(entry string) bool {
 		name, value, _ := strings.Cut(entry, "=")

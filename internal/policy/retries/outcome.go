@@ -105,7 +105,7 @@ func (o Outcome) Retries() []task.ID {
 func (o Outcome) Unsuccessful() (ranges []array.Range) {
 	for _, s := range o.Elements {
 		if s.Status != "" && s.Status != task.StatusDone {
-			ranges = appendRange(ranges, s.Range)
+			ranges = AppendRange(ranges, s.Range)
 		}
 	}
 	return ranges

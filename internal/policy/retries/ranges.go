@@ -6,7 +6,7 @@ import "github.com/mwqueue/mw/task/array"
 func Intersect(a, b []array.Range) (both []array.Range) {
 	for len(a) > 0 && len(b) > 0 {
 		if r := (array.Range{First: max(a[0].First, b[0].First), Last: min(a[0].Last, b[0].Last)}); r.Len() > 0 {
-			both = appendRange(both, r)
+			both = AppendRange(both, r)
 		}
 		if a[0].Last < b[0].Last {
 			a = a[1:]
@@ -21,17 +21,39 @@ func Intersect(a, b []array.Range) (both []array.Range) {
 func Ranges(spans []Span, wanted func(Span) bool) (ranges []array.Range) {
 	for _, s := range spans {
 		if wanted(s) {
-			ranges = appendRange(ranges, s.Range)
+			ranges = AppendRange(ranges, s.Range)
 		}
 	}
 	return ranges
 }
 
-// appendRange appends r, merging it with the last range if the two are adjacent.
-func appendRange(ranges []array.Range, r array.Range) []array.Range {
+// AppendRange appends r, merging it with the last range if the two are adjacent.
+func AppendRange(ranges []array.Range, r array.Range) []array.Range {
 	if n := len(ranges) - 1; n >= 0 && ranges[n].Last+1 == r.First {
 		ranges[n].Last = r.Last
 		return ranges
 	}
 	return append(ranges, r)
+}
+
+// Subtract returns the elements that are in a but not in b. All ranges are sorted and disjoint.
+func Subtract(a, b []array.Range) (rest []array.Range) {
+	for _, r := range a {
+		for len(b) > 0 && b[0].Last < r.First {
+			b = b[1:]
+		}
+		for _, hole := range b {
+			if hole.First > r.Last {
+				break
+			}
+			if hole.First > r.First {
+				rest = append(rest, array.Range{First: r.First, Last: hole.First - 1})
+			}
+			r.First = hole.Last + 1
+		}
+		if r.First <= r.Last {
+			rest = append(rest, r)
+		}
+	}
+	return rest
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -64,10 +65,7 @@ func (x *Indexer) Observe(n task.Seq, spec []byte) {
 		x.observed[n] = link
 	}
 	x.mu.Unlock()
-	select {
-	case x.wake <- struct{}{}:
-	default:
-	}
+	wakeup.Send(x.wake)
 }
 
 // Run maintains the index until the term ends.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/slurm"
 	"github.com/mwqueue/mw/submit"
@@ -228,7 +229,7 @@ func (r *jobReader) elementRows(t *target) (rows []slurm.Job, err error) {
 		return nil, err
 	}
 	if t.elements != nil {
-		chosen.Ranges = intersect(chosen.Ranges, positionsOf(chosen.Shape, t.elements))
+		chosen.Ranges = retries.Intersect(chosen.Ranges, positionsOf(chosen.Shape, t.elements))
 	}
 	unfinished, err := r.q.Select(r.ctx, t.ID, array.Selection{State: submit.StateWaiting})
 	if err != nil && !errors.Is(err, ops.ErrNoElements) {
@@ -238,10 +239,10 @@ func (r *jobReader) elementRows(t *target) (rows []slurm.Job, err error) {
 	if err != nil {
 		return nil, err
 	}
-	waiting := intersect(chosen.Ranges, unfinished.Ranges)
-	toRead := intersect(waiting, assigned)
+	waiting := retries.Intersect(chosen.Ranges, unfinished.Ranges)
+	toRead := retries.Intersect(waiting, assigned)
 	if r.filter.MatchesEnded() {
-		toRead = ops.MergeRanges(append(toRead, subtract(chosen.Ranges, waiting)...))
+		toRead = ops.MergeRanges(append(toRead, retries.Subtract(chosen.Ranges, waiting)...))
 	}
 	list, err := r.q.Elements(r.ctx, ops.Selection{Ref: chosen.Ref, Shape: chosen.Shape, Ranges: toRead})
 	if err != nil {
@@ -250,7 +251,7 @@ func (r *jobReader) elementRows(t *target) (rows []slurm.Job, err error) {
 	if len(list.Elements) != ops.Count(toRead) {
 		return nil, errors.New("the list of elements is incomplete")
 	}
-	waiting = subtract(waiting, toRead)
+	waiting = retries.Subtract(waiting, toRead)
 	for _, span := range toRead {
 		for position := span.First; position <= span.Last; position++ {
 			if j := slurm.NewElementJob(&t.Task, position, list.Elements[0]); j.State != slurm.Pending {
@@ -308,4 +309,12 @@ func (r *jobReader) addBlockers(jobs []slurm.Job) error {
 		}
 	}
 	return nil
+}
+
+// positionsOf converts selections by number to sorted, disjoint ranges of positions.
+func positionsOf(shape task.Array, selections []array.Selection) (ranges []array.Range) {
+	for _, s := range selections {
+		ranges = append(ranges, s.Of(shape, nil)...)
+	}
+	return ops.MergeRanges(ranges)
 }

@@ -1,10 +1,9 @@
-package slurmcmd
+package retries
 
 import (
 	"slices"
 	"testing"
 
-	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/task/array"
 )
 
@@ -14,14 +13,14 @@ func TestSubtractAndIntersect(t *testing.T) {
 	rangesOf := func(mask int) (ranges []array.Range) {
 		for p := range positions {
 			if mask>>p&1 == 1 {
-				ranges = append(ranges, array.Range{First: p, Last: p})
+				ranges = AppendRange(ranges, array.Range{First: p, Last: p})
 			}
 		}
-		return ops.MergeRanges(ranges)
+		return ranges
 	}
 	for a := range 1 << positions {
 		for b := range 1 << positions {
-			if !slices.Equal(subtract(rangesOf(a), rangesOf(b)), rangesOf(a&^b)) || !slices.Equal(intersect(rangesOf(a), rangesOf(b)), rangesOf(a&b)) {
+			if !slices.Equal(Subtract(rangesOf(a), rangesOf(b)), rangesOf(a&^b)) || !slices.Equal(Intersect(rangesOf(a), rangesOf(b)), rangesOf(a&b)) {
 				t.Fatalf("wrong result for %06b and %06b", a, b)
 			}
 		}
