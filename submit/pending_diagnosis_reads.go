@@ -183,7 +183,8 @@ func (m *masterClient) readWorkers(ctx context.Context, s *coordinator.Session, 
 		}
 	}
 	// Reasons name the first suitable worker, so a change to that worker, such as a drain, must show immediately.
-	if i := max(0, slices.IndexFunc(workers, o.canRun)); i < len(workers) {
+	isSuitable := func(w Worker) bool { return w.Alive && o.canRun(w) }
+	if i := max(0, slices.IndexFunc(workers, isSuitable)); i < len(workers) {
 		if workers[i], err = readWorker(ctx, s, workers[i].Instance); err != nil {
 			return false, err
 		}

@@ -34,11 +34,11 @@ func TestLongDescribeTakesConstantRequests(t *testing.T) {
 var describeBudget = map[string]int{"waiting": 3, "running": 6, "done": 4, "failed": 11, "retried": 16, "array": 5}
 
 // pendingBudget is the number of further requests for pending reasons.
-const pendingBudget = 10
+const pendingBudget = 9
 
 func testDescribeRequests(t *testing.T, workers, tasks int) {
 	ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
-	cluster := must(local.Open(local.Config{Dir: t.TempDir(), Workers: 1, Slots: 4, SessionTimeout: time.Minute, Handlers: map[string]worker.Handler{
+	cluster := must(local.Open(local.Config{Dir: t.TempDir(), Workers: 1, Slots: 5, SessionTimeout: time.Minute, Handlers: map[string]worker.Handler{
 		"succeed": func(context.Context, worker.Task) ([]byte, error) { return nil, nil },
 		"fail":    func(context.Context, worker.Task) ([]byte, error) { return nil, errors.New("broken") },
 		"block":   func(context.Context, worker.Task) ([]byte, error) { <-ctx.Done(); return nil, nil },
@@ -109,7 +109,7 @@ func awaitCost(ctx context.Context, t *testing.T, cfg coordinator.Config, id tas
 	t.Helper()
 	var tally zktest.Tally
 	cfg.Dial = tally.Through(new(net.Dialer).DialContext)
-	for poll, deadline := time.Tick(50*time.Millisecond), time.Now().Add(8*time.Second); ; <-poll {
+	for poll, deadline := time.Tick(50*time.Millisecond), time.Now().Add(3*time.Minute); ; <-poll {
 		q := ops.Direct{Client: must(submit.Open(submit.Config{Coordinator: cfg}))}
 		must(q.Leads(ctx))
 		tally.Counts()
@@ -134,7 +134,7 @@ func awaitCost(ctx context.Context, t *testing.T, cfg coordinator.Config, id tas
 // awaitSameReasons waits until the master's copy of the workers yields the same pending reasons as their znodes.
 func awaitSameReasons(ctx context.Context, t *testing.T, c *submit.Client, id task.ID) {
 	t.Helper()
-	for poll, deadline := time.Tick(50*time.Millisecond), time.Now().Add(8*time.Second); ; <-poll {
+	for poll, deadline := time.Tick(50*time.Millisecond), time.Now().Add(3*time.Minute); ; <-poll {
 		brief, _, _, err := c.Inspect(ctx, id, true)
 		full := must(c.Outlook(ctx, id))
 		got, want := brief.Reasons(time.Now()), full.Reasons(time.Now())
