@@ -27,6 +27,11 @@ DEFAULT_GOGC  := -exec 'env -u GOGC'
 PARALLEL := -p 4 -parallel 4
 SLOWEST  := ./cmd/mw ./local ./internal/api/webui ./mwtest ./zkserver ./compat ./coordinator ./submit ./master ./worker ./zkserver/programs ./zkserver/difftest ./zkserver/suites
 
+# `make test` leaves two things to `make long`: the slow tests, and the packages that test whole clusters of processes.
+SLOW_TESTS := '^Test(Long|Script$$)'
+SYSTEM     := ./mwtest ./compat ./local ./bench ./examples/... ./internal/api/webui ./internal/testing/testbed ./internal/testing/soak \
+	./zkserver/difftest ./zkserver/programs ./zkserver/storm ./zkserver/suites ./zkserver/zkbench
+
 # `make race` skips packages whose tests only drive other processes, and packages that start no goroutines.
 # A test in internal/testing/repocheck verifies the second list.
 PROCESSES     := compat mwtest zkserver/programs zkserver/storm zkserver/suites
@@ -59,22 +64,24 @@ dist-test: ## test every installation method in a fresh Debian; requires root
 	@command -v mmdebstrap systemd-nspawn rpm | wc -l | grep -q 3 || apt-get install -y --no-install-recommends mmdebstrap systemd-container rpm
 	deploy/packages/test.sh
 
-test: build ## run the tests that need only Go, including tests with real processes
-	$(FAST_COMPILE) go test $(DEFAULT_GOGC) -vet=off $(PARALLEL) -timeout 10m -skip '^TestLong' $(PKG)
+test: build ## run the fast tests, which need only Go
+	$(FAST_COMPILE) go test $(DEFAULT_GOGC) -vet=off $(PARALLEL) -timeout 10m -skip $(SLOW_TESTS) \
+		$$(go list $(PKG) | grep -vxFf <(go list $(SYSTEM)) || echo $(PKG))
 
 test-python: build ## lint, type-check and test the Python package; installs its tools on first use; e.g. FLAGS='-k chaos --calls 10000'
 	python/test.sh $(FLAGS)
 
-long: build ## run the slow tests, whose names start with TestLong
-	$(FAST_COMPILE) go test $(DEFAULT_GOGC) -vet=off $(PARALLEL) -timeout 20m -run '^TestLong' \
+long: build ## run the tests that make test omits: CLI scripts, clusters of processes, and TestLong*
+	$(FAST_COMPILE) go test $(DEFAULT_GOGC) -vet=off $(PARALLEL) -timeout 20m -run $(SLOW_TESTS) \
 		$$(grep -rl '^func TestLong' --include=*_test.go $(SLOWEST) . | xargs -n1 dirname)
+	$(FAST_COMPILE) go test $(DEFAULT_GOGC) -vet=off $(PARALLEL) -timeout 10m -skip $(SLOW_TESTS) $(SYSTEM)
 
 RACE_PACKAGES = $$(go list $(PKG) | grep -vxFf <(printf 'github.com/mwqueue/mw/%s\n' $(PROCESSES) $(NO_GOROUTINES)) || go list $(PKG))
 
 # Clearing the shadow memory of large buffers in place avoids page faults, and saves about a quarter of the CPU time.
 race: export GORACE := clear_shadow_mmap_threshold=100000000 atexit_sleep_ms=0
 race: ## run the short, concurrent tests under the race detector
-	$(FAST_COMPILE) CGO_ENABLED=1 go test $(DEFAULT_GOGC) -race -short -vet=off $(PARALLEL) -timeout 10m -skip '^Test(Script$$|Long)' $(RACE_PACKAGES)
+	$(FAST_COMPILE) CGO_ENABLED=1 go test $(DEFAULT_GOGC) -race -short -vet=off $(PARALLEL) -timeout 10m -skip $(SLOW_TESTS) $(RACE_PACKAGES)
 
 # Fills the build cache for `make race`, without linking or running the tests.
 race-compile:

@@ -66,7 +66,7 @@ func TestScript(t *testing.T) {
 	testscript.Run(t, scripts("testdata/script"))
 }
 
-// TestLongScript runs the scripts that are too slow for "make test".
+// TestLongScript runs the scripts that are too slow to repeat over the API and on Apache ZooKeeper.
 func TestLongScript(t *testing.T) {
 	testscript.Run(t, scripts("testdata/long"))
 }

@@ -254,7 +254,7 @@ func TestUnreadablePredecessorIsReadLater(t *testing.T) {
 }
 
 // A large fan-out and a long chain both take linear time.
-func TestLargeDependencyGraphs(t *testing.T) {
+func TestLongLargeDependencyGraphs(t *testing.T) {
 	skipIfShort(t)
 	tests := []struct {
 		name   string

@@ -140,7 +140,7 @@ func BenchmarkMassEvents(b *testing.B) {
 }
 
 // Under random faults, the indexes match a recomputation in every round. When the faults end, all tasks finish.
-func TestIndexesSurviveFaults(t *testing.T) {
+func TestLongIndexesSurviveFaults(t *testing.T) {
 	shapes := slices.Concat(simShapes, []task.Spec{
 		{Needs: task.Amounts{task.MilliGPUs: 600}}, {Exclusive: true}, {Nodes: 2}, {Nodes: 3, Needs: task.Amounts{task.CPUs: 2}},
 		{Depth: 1}, {Timeout: task.Duration(20 * time.Second)}, {Constraint: "node=w000000|node=w000003|zone=0"},
@@ -166,10 +166,10 @@ func TestIndexesSurviveFaults(t *testing.T) {
 // To check that a change keeps the scheduler's decisions, compare this output before and after it. Only the order
 // of the "drop" moves within a round varies between runs.
 //
-//	go test ./master/board -run TestIndexesSurviveFaults -v -sim.seeds 100 -sim.trace
+//	go test ./master/board -run TestLongIndexesSurviveFaults -v -sim.seeds 100 -sim.trace
 var simTrace = flag.Bool("sim.trace", false, "print the moves in simulated clusters")
 
-var simSeeds = flag.Int("sim.seeds", 12, "TestIndexesSurviveFaults: number of random clusters")
+var simSeeds = flag.Int("sim.seeds", 12, "TestLongIndexesSurviveFaults: number of random clusters")
 
 func (s *clusterSim) injectFault() {
 	w := s.workers[s.names[s.rng.IntN(len(s.names))]]

@@ -63,7 +63,7 @@ func TestSuspectThatWasNotAloneIsNotCharged(t *testing.T) {
 	}
 }
 
-func TestSuspectsAreIsolatedWithoutStarvation(t *testing.T) {
+func TestLongSuspectsAreIsolatedWithoutStarvation(t *testing.T) {
 	skipIfShort(t)
 	for _, workers := range []int{1, 2, 5} {
 		t.Run(fmt.Sprint(workers), func(t *testing.T) { testSuspectsAmongOthers(t, workers) })
@@ -286,7 +286,7 @@ func (s *sim) workSome(t *rapid.T, w string, poison map[seq]bool) {
 
 // After a takeover, each of many workers has one unread task. There are more such tasks than the
 // board can read concurrently.
-func TestTakeoverReadsEachSoleTaskOnce(t *testing.T) {
+func TestLongTakeoverReadsEachSoleTaskOnce(t *testing.T) {
 	s := newSim(t)
 	const workers = 1000
 	for n := range workers {

@@ -107,7 +107,7 @@ func coldStart(t *testing.T, kindOf func(int) int) {
 
 // Reads are slow, and many of the oldest tasks have finished. Even so, the first tasks that are
 // assigned after a cold start must be among the oldest waiting tasks.
-func TestColdStartOnABusyMachineBeginsWithTheOldest(t *testing.T) {
+func TestLongColdStartOnABusyMachineBeginsWithTheOldest(t *testing.T) {
 	s := newSim(t)
 	const finished, waits = 5000, 20_000
 	for range finished {

@@ -1,4 +1,4 @@
-package spool_test
+package integration_test
 
 import (
 	"bytes"

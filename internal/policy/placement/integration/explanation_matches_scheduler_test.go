@@ -1,4 +1,4 @@
-package placement_test
+package integration_test
 
 import (
 	"fmt"
