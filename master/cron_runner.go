@@ -205,46 +205,13 @@ func (c *cronRunner) multi(ctx context.Context, ops ...coordinator.Op) (results 
 func (c *cronRunner) recordTask(ctx context.Context, step schedule.Step) (*schedule.State, task.ID, error) {
 	if step.Task == "" {
 		var err error
-		if step.Task, err = c.findByZxid(ctx, step.Zxid); err != nil || step.Task == "" {
+		if step.Task, err = lookup.CreatedAt(ctx, c.s, step.Zxid); err != nil || step.Task == "" {
 			return nil, "", err
 		}
 	}
 	step.Record.Task = step.Task
 	state, _, err := c.write(ctx, step, step.Record)
 	return state, step.Task, err
-}
-
-// findByZxid returns the task that was created at zxid, or "" if it does not exist. It uses binary
-// search, because creation zxids increase with task numbers.
-func (c *cronRunner) findByZxid(ctx context.Context, zxid int64) (task.ID, error) {
-	names, _, err := c.s.Children(ctx, task.TasksPath)
-	if err != nil {
-		return "", err
-	}
-	var ids []task.ID
-	for _, name := range names {
-		if n, ok := task.ParseSeq(name); ok {
-			ids = append(ids, n.TaskID())
-		}
-	}
-	slices.SortFunc(ids, task.CompareIDs)
-	for len(ids) > 0 {
-		middle := len(ids) / 2
-		stat, exists, err := c.s.Exists(ctx, task.Path(ids[middle]))
-		switch {
-		case err != nil && !errors.Is(err, coordinator.ErrNoAuth):
-			return "", err
-		case !exists: // deleted since the listing, or hand-made and unreadable
-			ids = append(ids[:middle], ids[middle+1:]...)
-		case stat.Czxid == zxid:
-			return ids[middle], nil
-		case stat.Czxid < zxid:
-			ids = ids[middle+1:]
-		default:
-			ids = ids[:middle]
-		}
-	}
-	return "", nil
 }
 
 // cancelRuns cancels the unfinished runs. It starts with the newest, so that no queued run starts in between.

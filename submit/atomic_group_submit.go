@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -110,6 +111,15 @@ func (t *groupSubmit) submitStart(ctx context.Context, request task.Spec) (*Hand
 		return nil, err
 	}
 	sub := &submission{c: t.c, b: batches[0]}
+	if t.workflow != nil && request.Key != "" {
+		forms := workflow.KeyForms(*t.workflow)
+		for i := range forms {
+			if forms[i], err = withoutPlan(forms[i]); err != nil {
+				return nil, err
+			}
+		}
+		sub.b.setForms(t.c.owned(ctx, forms...))
+	}
 	for i, m := range t.members {
 		if t.handles[i] == nil {
 			spec := t.c.owned(ctx, m.Spec)[0]
@@ -202,7 +212,7 @@ func digestMembers(members []Member) (json.RawMessage, error) {
 		if err != nil {
 			return nil, fmt.Errorf("submit: %s: %w", m.Name, err)
 		}
-		fmt.Fprintf(sum, "%q %s %v %s\n", m.Name, m.Spec.WithoutFileMetadata().Encode(), m.After, elements)
+		fmt.Fprintf(sum, "%q %s %v %s\n", m.Name, workflow.AsWritten(m.Spec).WithoutFileMetadata().Encode(), m.After, elements)
 	}
 	return json.Marshal(hex.EncodeToString(sum.Sum(nil)[:16]))
 }
@@ -228,7 +238,7 @@ func (t *groupSubmit) findExisting(ctx context.Context) error {
 		freeAt, isFreed := old.Spec.KeyFree(old.Ended)
 		switch {
 		case old.ID == "" || isFreed && !old.Ended.IsZero() && !time.Now().Before(freeAt): // the key is unused or expired
-		case old.SpecGone || m.Spec.Unique && old.Ended.IsZero() || equalExceptDependencies(old.Spec, m.Spec):
+		case old.SpecGone || m.Spec.Unique && old.Ended.IsZero() || m.matches(old.Spec):
 			t.handles[i] = t.c.Handle(id)
 			t.handles[i].joined = true
 		default:
@@ -236,6 +246,12 @@ func (t *groupSubmit) findExisting(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// matches reports whether an existing task with the member's idempotency key does the same work.
+func (m Member) matches(old task.Spec) bool {
+	m.Spec.Step = m.Name
+	return slices.ContainsFunc(append(workflow.KeyForms(m.Spec), m.Spec), func(s task.Spec) bool { return equalExceptDependencies(old, s) })
 }
 
 // equalExceptDependencies reports whether two specs are equal apart from their dependencies and

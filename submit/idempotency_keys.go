@@ -323,7 +323,7 @@ func (b *batch) match(tasks map[string]foundTask) ([]task.ID, error) {
 		if !ok {
 			continue
 		}
-		if t.spec != "" && t.spec != task.DigestSpec(b.specs[i]) {
+		if t.spec != "" && t.spec != task.DigestSpec(b.specs[i]) && !slices.Contains(b.formDigests[key], t.spec) {
 			return nil, &KeyUsedError{Key: caller.UnscopedKey(key), Task: t.id}
 		}
 		ids = append(ids, t.id)

@@ -62,8 +62,11 @@ func (t Task) isUnsuccessful() bool { return !t.Ended.IsZero() && t.State != str
 // an unfinished task holds the original's reusable key, or belongs to a schedule that allows no overlap.
 func (c *Client) Resubmit(ctx context.Context, original, spec task.Spec, e Elements) (*Handle, error) {
 	ctx = caller.Inheriting(ctx) // a retry keeps the owner of the original
-	exclusive, err := c.checkOverlap(ctx, spec)
-	if err == nil && original.KeyFor != 0 {
+	return c.withoutOverlap(ctx, spec, func(ctx context.Context) (*Handle, error) { return c.resubmit(ctx, original, spec, e) })
+}
+
+func (c *Client) resubmit(ctx context.Context, original, spec task.Spec, e Elements) (_ *Handle, err error) {
+	if original.KeyFor != 0 {
 		err = c.checkKeyHolder(ctx, original.Key)
 	}
 	if err == nil && spec.Singleton {
@@ -97,31 +100,28 @@ func (c *Client) Resubmit(ctx context.Context, original, spec task.Spec, e Eleme
 	if err == nil && h.joined && spec.Unique {
 		return nil, keyConflict(h.id, spec.Key)
 	}
-	if err != nil || !exclusive {
-		return h, err
-	}
-	return h, c.recordRun(ctx, spec.Schedule, h.id)
+	return h, err
 }
 
-// checkOverlap reports whether the schedule of a retry forbids overlapping runs. If so, it returns an
-// error while a run of the schedule is unfinished.
-func (c *Client) checkOverlap(ctx context.Context, retry task.Spec) (exclusive bool, err error) {
+// withoutOverlap calls the function that submits a retry. If the retry's schedule forbids overlapping runs, it
+// returns an error instead while a run of the schedule is unfinished.
+func (c *Client) withoutOverlap(ctx context.Context, retry task.Spec, submit func(context.Context) (*Handle, error)) (*Handle, error) {
 	if retry.Schedule == "" {
-		return false, nil
+		return submit(ctx)
 	}
 	s, err := c.Schedule(ctx, retry.Schedule)
 	switch who := caller.From(ctx); {
-	case errors.Is(err, ErrNoSchedule):
-		return false, nil
-	case err == nil && who.Verified && s.Owner() != retry.Owner && s.Owner() != who.Name: // the name has passed to another owner
-		return false, nil
-	case err == nil && s.Overlap != "":
-		var pending []task.ID
-		if _, pending, err = c.pendingRuns(ctx, s.Name); len(pending) > 0 {
-			err = conflictError(fmt.Sprintf("%s has not ended, and the schedule %s allows no overlap", pending[0], s.Name))
-		}
+	case err != nil && !errors.Is(err, ErrNoSchedule):
+		return nil, err
+	case s.Overlap == "", who.Verified && s.Owner() != retry.Owner && s.Owner() != who.Name: // the name may have passed to another owner
+		return submit(ctx)
 	}
-	return s.Overlap != "", err
+	return c.submitExclusive(ctx, s.Name, func(ctx context.Context, pending []task.ID) (*Handle, error) {
+		if len(pending) > 0 {
+			return nil, conflictError(fmt.Sprintf("%s has not ended, and the schedule %s allows no overlap", pending[0], s.Name))
+		}
+		return submit(ctx)
+	})
 }
 
 // checkKeyHolder returns an error if an unfinished task holds the idempotency key.

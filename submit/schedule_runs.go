@@ -36,29 +36,14 @@ func (c *Client) SubmitExtraRun(ctx context.Context, s Schedule, run ExtraRun) (
 	case err != nil:
 		return nil, fmt.Errorf("submit: run schedule %s: %w", s.Name, err)
 	case s.Overlap == "":
-		return c.submitBehind(ctx, spec, nil)
+		return c.submitAndRecord(ctx, spec, nil)
 	}
-	for {
-		newest, pending, err := c.pendingRuns(ctx, s.Name)
-		switch {
-		case err != nil:
-			return nil, fmt.Errorf("submit: run schedule %s: %w", s.Name, err)
-		case len(pending) > 0 && !run.Queue, len(pending) >= task.MaxAfter:
+	return c.submitExclusive(ctx, s.Name, func(ctx context.Context, pending []task.ID) (*Handle, error) {
+		if len(pending) > 0 && !run.Queue || len(pending) >= task.MaxAfter {
 			return nil, &RunningError{s.Name, pending[0]}
 		}
-		// The key lets only one of several concurrent clients follow the newest run. The other clients
-		// record the winner, in case its client has died, and try again.
-		spec.Key, spec.Unique = "mw:run:"+s.Name+":"+string(newest), true
-		h, err := c.submitBehind(ctx, spec, pending)
-		if used, ok := errors.AsType[*KeyUsedError](err); ok {
-			err = c.recordRun(ctx, s.Name, used.Task)
-		} else if err == nil && !h.joined {
-			return h, nil
-		}
-		if err != nil {
-			return h, err
-		}
-	}
+		return c.submitBehind(ctx, spec, pending)
+	})
 }
 
 // SubmitRun submits a schedule's task for the given scheduled time, without jitter. The task becomes
@@ -70,9 +55,9 @@ func (c *Client) SubmitRun(ctx context.Context, s Schedule, at time.Time, after 
 	case err != nil:
 		return nil, fmt.Errorf("submit: run schedule %s: %w", s.Name, err)
 	case after == "":
-		return c.submitBehind(ctx, spec, nil)
+		return c.submitAndRecord(ctx, spec, nil)
 	}
-	return c.submitBehind(ctx, spec, []task.ID{after})
+	return c.submitAndRecord(ctx, spec, []task.ID{after})
 }
 
 // specAt returns the spec of the run for a scheduled time, without jitter.
@@ -102,7 +87,7 @@ func (c *Client) overrideParams(ctx context.Context, spec task.Spec, params map[
 	return key.Amend(changed, spec), err
 }
 
-// submitBehind submits and records a run that waits for the given runs, which must be sorted oldest first.
+// submitBehind submits a run that waits for the given runs, which must be sorted oldest first.
 // Waiting for the newest run is not enough, because cancelling that run ends it immediately.
 func (c *Client) submitBehind(ctx context.Context, spec task.Spec, runs []task.ID) (h *Handle, err error) {
 	if last := len(runs) - 1; last >= 0 {
@@ -113,28 +98,16 @@ func (c *Client) submitBehind(ctx context.Context, spec task.Spec, runs []task.I
 			return nil, fmt.Errorf("submit: run schedule %s: %w", spec.Schedule, err)
 		}
 	}
-	if h, err = c.Submit(caller.Inheriting(ctx), spec); err != nil {
+	return c.Submit(caller.Inheriting(ctx), spec)
+}
+
+// submitAndRecord is like submitBehind for a run that no overlap policy restricts. It also records the run.
+func (c *Client) submitAndRecord(ctx context.Context, spec task.Spec, runs []task.ID) (*Handle, error) {
+	h, err := c.submitBehind(ctx, spec, runs)
+	if err != nil {
 		return nil, err
 	}
 	return h, c.recordRun(ctx, spec.Schedule, h.id)
-}
-
-// pendingRuns returns a schedule's most recent run, and its runs from the first to the last unfinished run.
-func (c *Client) pendingRuns(ctx context.Context, name string) (newest task.ID, pending []task.ID, err error) {
-	err = c.withSession(ctx, func(s *coordinator.Session) error {
-		data, _, err := s.Get(ctx, task.SchedulePath(name))
-		if err != nil {
-			return err
-		}
-		record, _ := task.ParseSchedule(data) // an invalid schedule can still have runs
-		newest = record.Task
-		pending, err = lookup.TrimFinished(ctx, s, record.Runs())
-		return err
-	})
-	if errors.Is(err, coordinator.ErrNoNode) {
-		err = ErrNoSchedule
-	}
-	return newest, pending, err
 }
 
 // recordRun adds a task to the runs of a schedule, so that the overlap policy applies to it.

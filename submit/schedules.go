@@ -173,10 +173,10 @@ func (c *Client) SetSchedule(ctx context.Context, name string, change func(s *ta
 			if first {
 				before, exists, first = now, existing, false
 			}
-			// If Last is zero, run times are computed from the znode's Mtime. This write changes
-			// Mtime, so save the old value in Last.
-			if existing && now.Last.IsZero() {
-				now.Last = stat.Mtime
+			if existing {
+				if err := saveImplied(ctx, s, &now, stat); err != nil {
+					return err
+				}
 			}
 			if err := change(&now, existing); err != nil {
 				return err

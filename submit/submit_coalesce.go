@@ -25,7 +25,10 @@ var errRetryAlone = errors.New("submit: the combined transaction was rejected")
 // transact sends the batch's transaction. It returns the snapshot that the transaction was
 // conditional on, which may be newer than the snapshot passed in.
 func (sub *submission) transact(ctx context.Context, s *coordinator.Session, at snapshot) (results []coordinator.OpResult, _ snapshot, err error) {
+	claim, _ := ctx.Value(claimKey{}).(*runClaim)
 	switch b := sub.b; {
+	case claim != nil && claim.name == b.schedule:
+		results, err = claim.transact(ctx, s, b.multi(at))
 	case b.keyed:
 		return sub.c.keyed.create(ctx, s, b, at)
 	case len(b.ops) == 1 && len(b.skips) == 0:

@@ -56,7 +56,8 @@ func (c *Client) RepairWorkflow(ctx context.Context, id task.ID, how rerun.Reque
 		whole := rerun.Decision{Name: "the workflow", Task: id, Action: rerun.Run, Reason: r.old.State, Held: spec.Held, At: spec.At}
 		plan = slices.Insert(plan, 0, whole)
 	}
-	h, err := r.submit(context.WithValue(caller.Inheriting(ctx), correctionKey{}, r.key), spec)
+	ctx = context.WithValue(caller.Inheriting(ctx), correctionKey{}, r.key)
+	h, err := c.withoutOverlap(ctx, spec, func(ctx context.Context) (*Handle, error) { return r.submit(ctx, spec) })
 	return h, plan, err
 }
 
@@ -107,9 +108,14 @@ func (r *repair) forceRequested() error {
 			s.node.Forced = "requested"
 		}
 	}
+	for _, step := range r.old.Spec.Workflow.Plan {
+		if len(r.steps) == 0 { // the master never created the steps
+			names = append(names, step.Name)
+		}
+	}
 	for _, name := range r.From {
-		if len(names) > 0 && !slices.Contains(names, name) {
-			return fmt.Errorf("%s has no step %.60q (its steps are %.300s): %w", r.old.ID, name, strings.Join(names, ", "), ErrNoTask)
+		if !slices.Contains(names, name) {
+			return fmt.Errorf("%s %w %.60q; its steps are %.300s", r.old.ID, rerun.ErrNoStep, name, strings.Join(names, ", "))
 		}
 	}
 	return nil
@@ -139,6 +145,9 @@ func (r *repair) build(ctx context.Context, plan []rerun.Decision) (spec task.Sp
 	if r.File != nil {
 		spec = r.correctWorkflow(ctx, spec)
 	}
+	if limit := r.Changes.Timeout; limit != nil && spec.WorkflowTimeout != 0 && (*limit == 0 || *limit > spec.WorkflowTimeout) {
+		spec.WorkflowTimeout = *limit
+	}
 	if len(r.steps) > 0 { // otherwise the master never created the steps, so the spec still has the plan
 		spec.Workflow = &task.Workflow{Params: spec.Workflow.Params, Plan: steps}
 	}
@@ -148,17 +157,15 @@ func (r *repair) build(ctx context.Context, plan []rerun.Decision) (spec task.Sp
 	return spec, err
 }
 
-func (r *repair) submit(ctx context.Context, spec task.Spec) (*Handle, error) {
+func (r *repair) submit(ctx context.Context, spec task.Spec) (h *Handle, err error) {
 	c := r.c
-	exclusive, err := c.checkOverlap(ctx, spec)
-	if err != nil || r.DryRun {
-		return nil, err
+	if r.DryRun {
+		return nil, nil
 	}
 	// A unique key prevents two concurrent reruns.
 	if spec.Key, spec.Unique = "mw:rerun:"+string(spec.RetryRoot), true; r.old.Spec.Unique {
 		spec.Key = r.old.Spec.Key
 	}
-	var h *Handle
 	if len(r.steps) == 0 {
 		h, err = c.Submit(ctx, spec)
 	} else {
@@ -169,8 +176,6 @@ func (r *repair) submit(ctx context.Context, spec task.Spec) (*Handle, error) {
 		return nil, err
 	case h.joined:
 		return nil, conflictError(fmt.Sprintf("%s, another run of this workflow, has not ended", h.id))
-	case exclusive:
-		return h, c.recordRun(ctx, spec.Schedule, h.id)
 	}
 	return h, nil
 }

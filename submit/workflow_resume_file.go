@@ -157,9 +157,9 @@ func (r *repair) compare(ctx context.Context, s *repairStep) (change string, err
 // workDigest identifies what a step computes, as opposed to when and where the step runs.
 func workDigest(spec task.Spec) string {
 	if spec.Source(task.EachItem) != "" {
-		spec.Array = nil
+		spec.Array, spec.After = nil, nil
 	}
-	work := seal.Covered(spec)
+	work := seal.Covered(workflow.AsWritten(spec))
 	work.Name, work.Labels, work.Webhook, work.Schedule, work.Signal = "", nil, "", "", nil
 	work.AllowFailure, work.Finally = false, false
 	if a := work.Array; a != nil {

@@ -154,11 +154,17 @@ func (r *repair) nodes() (nodes []rerun.Node) {
 		}
 		position[s] = 0
 		n := s.node
+		if n.Conditional = s.old.Spec.If != ""; s.file != nil {
+			n.Conditional = s.file.Spec.If != ""
+		}
 		for _, e := range s.after {
 			visit(e.step)
+			n.Conditional = n.Conditional || e.If == task.IfFailed
 			sawFailure := !needsSuccess(e.After) || e.step.old.Spec.AllowFailure
 			outdated := sawFailure && e.Task != "" && task.CompareIDs(e.Task, e.step.reusedAs()) < 0
-			n.After = append(n.After, rerun.Edge{Node: position[e.step], ElementWise: e.Each == task.EachElement, Outdated: outdated})
+			n.After = append(n.After, rerun.Edge{
+				Node: position[e.step], ElementWise: e.Each == task.EachElement, Outdated: outdated, AcceptsSkip: e.If == task.IfAny,
+			})
 		}
 		position[s], sorted, nodes = len(sorted), append(sorted, s), append(nodes, n)
 	}

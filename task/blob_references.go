@@ -116,6 +116,9 @@ type Artifacts struct {
 	Result    string `json:"result,omitempty"`
 	Files     string `json:"files,omitempty"` // refers to a manifest
 
+	// Passed refers to the list of the inherited files that the attempt left unchanged.
+	Passed string `json:"passed,omitempty"`
+
 	// StdoutStart and StderrStart are the numbers of bytes that the worker had discarded from the
 	// start of each stream.
 	StdoutStart int64 `json:"stdout_start,omitempty"`
@@ -128,7 +131,7 @@ type Artifacts struct {
 
 // valid reports whether the references are well formed, which also bounds their size.
 func (a Artifacts) valid() bool {
-	for _, ref := range []string{a.Stdout, a.Stderr, a.Result, a.Files} {
+	for _, ref := range []string{a.Stdout, a.Stderr, a.Result, a.Files, a.Passed} {
 		if ref != "" && !blobref.Valid(ref) {
 			return false
 		}

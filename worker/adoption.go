@@ -130,7 +130,7 @@ func (w *Worker) restoreLaunch(a *attempt, s *savedAttempt, cmd *guard.Command) 
 	}
 	if len(s.Inputs) > 0 && l.scratch != nil && l.scratch.isInPlace() {
 		if root, err := os.OpenRoot(s.Dir); err == nil { // The command may have removed its directory.
-			l.inputs = &placedInputs{root, s.Inputs, s.InputStats, s.InputWarning}
+			l.inputs = &placedInputs{root, s.Inputs, s.InputStats, s.InputWarning, s.InputOrigins}
 		}
 	}
 	if s.Socket != 0 {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -28,17 +27,19 @@ type inheritance struct {
 	dependencyReader
 	sources map[task.ID]*fileSource
 	entries atomic.Int64
+
+	inherits map[task.ID][]task.After     // the tasks from which each task has inherited directly
+	upstream map[task.ID]map[task.ID]bool // caches upstreamOf
 }
 
 // A fileSource is a task whose files are inherited.
 type fileSource struct {
-	name  string
-	from  []task.After // the tasks whose files this task has inherited in turn
-	files fileList
+	files  fileList
+	passed []passedFile
 }
 
-// maxChainReads limits the tasks that are read in order to follow chains of inheritance.
-const maxChainReads = 100
+// maxChain limits the upstream tasks that are read in order to compare two versions of a file.
+const maxChain = 1000
 
 // listFiles returns the files of a task's dependencies. If one dependency has inherited a file from another and
 // changed it, the changed file applies. A workflow stands for its steps.
@@ -46,25 +47,35 @@ func (d dependencyReader) listFiles(ctx context.Context, after []task.After) (*f
 	if len(after) == 0 {
 		return nil, dependency.MissingError("the task inherits the files of its dependencies, but has none")
 	}
-	h := &inheritance{dependencyReader: d, sources: make(map[task.ID]*fileSource)}
+	h := &inheritance{
+		dependencyReader: d, sources: make(map[task.ID]*fileSource),
+		inherits: make(map[task.ID][]task.After), upstream: make(map[task.ID]map[task.ID]bool),
+	}
 	for _, a := range after {
 		if err := h.add(ctx, a); err != nil {
 			return nil, err
 		}
 	}
-	l := new(fileList)
-	omitted, err := h.applyChains(ctx)
+	passed, err := h.newestPassed(ctx)
+	if err == nil {
+		err = h.dropReplaced(ctx, passed)
+	}
 	if err != nil {
 		return nil, err
 	}
-	for _, s := range h.sources {
+	l := &fileList{passed: passed, origins: make(map[blob.Name]fileOrigin)}
+	for id, s := range h.sources {
+		for _, e := range s.files.entries {
+			if task.CompareIDs(id, cmp.Or(l.origins[e.Path].Task, id)) >= 0 {
+				l.origins[e.Path] = fileOrigin{id, s.files.keys[e.Blob]}
+			}
+		}
 		l.add(s.files.entries, func(ref blob.Ref) string { return s.files.keys[ref] })
 	}
 	l.entries, err = blob.NewManifest(l.entries)
 	if _, conflict := errors.AsType[*blob.ConflictError](err); conflict {
 		return nil, fmt.Errorf("%w; give the files of each dependency and array element distinct names", err)
 	}
-	l.warning = h.describeOmitted(ctx, omitted, l.entries)
 	return l, err
 }
 
@@ -86,13 +97,19 @@ func (h *inheritance) add(ctx context.Context, a task.After) error {
 		return h.addSteps(ctx, id)
 	}
 	var all []task.Artifacts
+	lists := make(map[string]bool)
 	collect := func(name string, r task.Attempt) error {
+		if r.Artifacts.Passed != "" {
+			lists[blobstore.ArtifactKey(r.Artifacts, r.Artifacts.Passed)] = true
+		} else if strings.Contains(r.Error+r.Warning, passedListName) {
+			return dependency.MissingError(fmt.Sprintf("the %s of %s is not in the blob store", passedListName, name))
+		}
 		if r.Artifacts.Files != "" {
 			all = append(all, r.Artifacts)
 		} else if r.Files > 0 || strings.Contains(r.Error, "files not kept") {
 			return dependency.MissingError(fmt.Sprintf("the files of %s are not in the blob store", name))
 		}
-		return h.CheckUploaded(ctx, r, r.Artifacts.Files)
+		return cmp.Or(h.CheckUploaded(ctx, r, r.Artifacts.Files), h.CheckUploaded(ctx, r, r.Artifacts.Passed))
 	}
 	if last != nil {
 		err = collect(string(id), *last)
@@ -102,8 +119,11 @@ func (h *inheritance) add(ctx context.Context, a task.After) error {
 	if err != nil {
 		return err
 	}
-	s := &fileSource{name: cmp.Or(spec.Step, a.Task.Short()), from: inheritsFrom(spec)}
-	h.sources[a.Task] = s
+	s := new(fileSource)
+	h.sources[a.Task], h.inherits[a.Task] = s, inheritsFrom(spec)
+	if s.passed, err = h.readPassed(ctx, lists); err != nil {
+		return err
+	}
 	return h.readManifests(ctx, all, &s.files)
 }
 
@@ -162,58 +182,54 @@ func (h *inheritance) readManifests(ctx context.Context, all []task.Artifacts, i
 	return err
 }
 
-// applyChains removes the files that a later source in a chain has changed. It returns the tasks in the chains
-// that are not sources.
-func (h *inheritance) applyChains(ctx context.Context) (omitted []task.After, err error) {
-	others := make(map[task.ID][]task.After)
-	for _, id := range slices.SortedFunc(maps.Keys(h.sources), task.CompareIDs) {
-		s, seen := h.sources[id], map[task.ID]bool{id: true}
-		changed := pathsOf(s.files.entries)
-		for queue := slices.Clone(s.from); len(queue) > 0; queue = queue[1:] {
-			a := queue[0]
-			if seen[a.Task] {
-				continue
-			}
-			seen[a.Task] = true
-			if earlier := h.sources[a.Task]; earlier != nil {
-				earlier.files.entries = slices.DeleteFunc(earlier.files.entries, func(e blob.Entry) bool { return changed[e.Path] })
-				queue = append(queue, earlier.from...)
-				continue
-			}
-			if _, known := others[a.Task]; !known && len(others) < maxChainReads {
-				spec, err := h.ReadSpec(ctx, a.Task)
-				if err != nil {
-					return nil, err
-				}
-				others[a.Task], omitted = inheritsFrom(spec), append(omitted, a)
-			}
-			queue = append(queue, others[a.Task]...)
+// dropReplaced removes the sources' files that a later task in a chain has changed.
+func (h *inheritance) dropReplaced(ctx context.Context, passed map[blob.Name][]passedFile) (err error) {
+	writers := make(map[blob.Name][]task.ID)
+	for name, versions := range passed {
+		if len(versions) == 1 {
+			writers[name] = []task.ID{versions[0].Origin.Task}
 		}
 	}
-	return omitted, nil
+	for id, s := range h.sources {
+		for _, e := range s.files.entries {
+			if len(h.inherits[id]) > 0 {
+				writers[e.Path] = append(writers[e.Path], id)
+			}
+		}
+	}
+	for id, s := range h.sources {
+		isDownstream := func(writer task.ID) bool {
+			var upstream map[task.ID]bool
+			if writer != id && err == nil {
+				upstream, err = h.upstreamOf(ctx, writer)
+			}
+			return upstream[id]
+		}
+		s.files.entries = slices.DeleteFunc(s.files.entries, func(e blob.Entry) bool { return slices.ContainsFunc(writers[e.Path], isDownstream) })
+	}
+	return err
 }
 
-// describeOmitted returns a warning about the first file of the omitted tasks that the task does not receive.
-func (h *inheritance) describeOmitted(ctx context.Context, omitted []task.After, received []blob.Entry) string {
-	const format = "unchanged files of %s%s are not passed on by the tasks in between; depend on %[1]s to inherit them"
-	has := pathsOf(received)
-	for _, a := range omitted {
-		if clear(h.sources); h.add(ctx, a) != nil { // the task does not need these files in order to run
-			return fmt.Sprintf(format, a.Task.Short(), "")
+// upstreamOf returns the tasks from which a task has inherited, directly or through a chain.
+func (h *inheritance) upstreamOf(ctx context.Context, id task.ID) (map[task.ID]bool, error) {
+	if known := h.upstream[id]; known != nil {
+		return known, nil
+	}
+	found := make(map[task.ID]bool)
+	for queue := []task.ID{id}; len(queue) > 0; queue = queue[1:] {
+		if _, known := h.inherits[queue[0]]; !known && len(h.inherits) < len(h.sources)+maxChain {
+			spec, err := h.ReadSpec(ctx, queue[0])
+			if err != nil {
+				return nil, err
+			}
+			h.inherits[queue[0]] = inheritsFrom(spec)
 		}
-		for _, s := range h.sources {
-			if i := slices.IndexFunc(s.files.entries, func(e blob.Entry) bool { return !has[e.Path] }); i >= 0 {
-				return fmt.Sprintf(format, s.name, fmt.Sprintf(", such as %.100q,", s.files.entries[i].Path))
+		for _, a := range h.inherits[queue[0]] {
+			if !found[a.Task] {
+				found[a.Task], queue = true, append(queue, a.Task)
 			}
 		}
 	}
-	return ""
-}
-
-func pathsOf(entries []blob.Entry) map[blob.Name]bool {
-	paths := make(map[blob.Name]bool, len(entries))
-	for _, e := range entries {
-		paths[e.Path] = true
-	}
-	return paths
+	h.upstream[id] = found
+	return found, nil
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"sync"
@@ -117,6 +118,9 @@ type fileList struct {
 	entries []blob.Entry
 	keys    map[blob.Ref]string
 	warning string // describes files that a chain of inheritance does not pass on
+
+	origins map[blob.Name]fileOrigin   // has only the inherited entries
+	passed  map[blob.Name][]passedFile // see [fileList.addPassed]
 }
 
 // add adds a manifest whose blobs are in the given namespace.
@@ -195,8 +199,9 @@ func (w *Worker) listInputs(ctx context.Context, a *attempt) (l fileList, err er
 		if err != nil {
 			return l, err
 		}
-		l.warning = inherited.warning
+		l.origins = maps.Clone(inherited.origins)
 		l.add(inherited.entries, func(ref blob.Ref) string { return inherited.keys[ref] })
+		l.addPassed(inherited.passed)
 	}
 	l.entries, err = blob.NewManifest(l.entries)
 	return l, err

@@ -28,6 +28,7 @@ type placedInputs struct {
 	entries []blob.Entry
 	stats   []unix.Stat_t // by index; set only for regular files and directories
 	warning string        // see [fileList]
+	origins []fileOrigin  // by index; nil if nothing is inherited
 }
 
 // placeInputs copies an attempt's input files into its scratch directory. It returns nil if there
@@ -42,6 +43,11 @@ func (w *Worker) placeInputs(ctx context.Context, a *attempt, dir string) (p *pl
 		return nil, err
 	}
 	p = &placedInputs{warning: l.warning, entries: l.entries, stats: make([]unix.Stat_t, len(l.entries))}
+	if len(l.origins) > 0 {
+		for _, e := range l.entries {
+			p.origins = append(p.origins, l.origins[e.Path])
+		}
+	}
 	if p.root, err = os.OpenRoot(dir); err != nil {
 		return nil, err
 	}
@@ -161,7 +167,11 @@ func (p *placedInputs) finishDirectories(user *syscall.Credential) error {
 
 // removeUnchanged removes the inputs that the command has not changed, so that they are not kept as
 // the task's files. A directory that is not empty stays, with the metadata that the command left.
-func (p *placedInputs) removeUnchanged() {
+// It returns the inherited inputs among them, or nil if the task has inherited nothing.
+func (p *placedInputs) removeUnchanged() (passed []passedFile) {
+	if len(p.origins) > 0 {
+		passed = []passedFile{}
+	}
 	// All checks come first, because a removal changes the file's directory and its other hard links.
 	unchanged := make([]bool, len(p.entries))
 	dirs := make(map[string]fs.FileInfo)
@@ -175,6 +185,9 @@ func (p *placedInputs) removeUnchanged() {
 			continue
 		}
 		unchanged[i] = p.isUnchanged(e, &p.stats[i])
+		if unchanged[i] && passed != nil && p.origins[i].Task != "" {
+			passed = append(passed, passedFile{e, p.origins[i]})
+		}
 		if info.IsDir() {
 			dirs[name] = info
 			p.chmodDir(name, 0o700)
@@ -188,6 +201,7 @@ func (p *placedInputs) removeUnchanged() {
 			p.chmodDir(name, info.Mode())
 		}
 	}
+	return passed
 }
 
 // chmodDir changes a directory's mode if possible. It never affects a file that has replaced the directory.

@@ -69,6 +69,7 @@ type savedAttempt struct {
 	Scratch, Results, JobFiles *savedScratch
 	Inputs                     []blob.Entry
 	InputStats                 []unix.Stat_t
+	InputOrigins               []fileOrigin
 	InputWarning               string
 	Socket                     handover.FD
 	SocketPath                 string
@@ -143,6 +144,7 @@ func (c *runningCommand) save(h *handover.Handover) (s savedAttempt, ok bool) {
 	}
 	if l.inputs != nil {
 		s.Inputs, s.InputStats, s.InputWarning = l.inputs.entries, l.inputs.stats, l.inputs.warning
+		s.InputOrigins = l.inputs.origins
 	}
 	if l.socket != nil {
 		s.Socket, s.SocketPath = l.socket.Save(h), l.socket.Path

@@ -197,8 +197,9 @@ func (w *Worker) awaitCommand(live, ctx context.Context, a *attempt, l *launch) 
 	if r.Outcome == task.OutcomeFailed && !outOfMemory {
 		w.dir.excuseFailure(a, scratch, l.began, &r)
 	}
+	var passed []passedFile
 	if l.inputs != nil {
-		l.inputs.removeUnchanged()
+		passed = l.inputs.removeUnchanged()
 		r.Warning = strings.Trim(r.Warning+"; "+l.inputs.warning, "; ")
 	}
 	if scratch != nil && !scratch.isPristine() {
@@ -207,6 +208,7 @@ func (w *Worker) awaitCommand(live, ctx context.Context, a *attempt, l *launch) 
 			w.keepFiles(live, a, dir, &r)
 		}
 	}
+	w.storePassed(live, a, passed, &r)
 	if r.Error != "" { // output or files may have been lost, so the next attempt needs a fresh check
 		_ = w.dir.disk.check(0)
 	}

@@ -34,7 +34,7 @@ type TaskRequest struct {
 	Stdin   task.Stdin      `json:"stdin,omitempty" doc:"The command's standard input."`
 
 	InheritFiles bool   `json:"inherit-files,omitempty" doc:"Copy the files that the task's dependencies left into its scratch directory."`
-	Shell        string `json:"shell,omitempty" doc:"The shell for the command line and its hooks. Default: sh, or bash for bash syntax."`
+	Shell        string `json:"shell,omitempty" doc:"The shell for the command line and its hooks. Default: sh, or bash for bash syntax. Without a command line, the response has a Warning header."`
 
 	Queue    string `json:"queue,omitempty" doc:"The queue's name."`
 	Priority int    `json:"priority,omitempty" doc:"From -100 to 100. Higher values run first."`
@@ -118,6 +118,12 @@ func (r TaskRequest) Spec() (spec task.Spec, _ submit.Elements, err error) {
 	}
 	elements, err := option.ParseArray(in, &spec)
 	return spec, submit.Elements(elements), cmp.Or(err, spec.Validate())
+}
+
+// HasUnusedShell reports whether the request names a shell, although neither the task nor a hook is a command line.
+func (r TaskRequest) HasUnusedShell() bool {
+	isLine := r.Handler == "" && !bytes.HasPrefix(r.Run, []byte("["))
+	return r.Shell != "" && !isLine && r.OnSuccess == "" && r.OnFailure == ""
 }
 
 func (r TaskRequest) readFailureHandler(spec *task.Spec) error {

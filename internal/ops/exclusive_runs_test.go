@@ -2,9 +2,11 @@ package ops_test
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
@@ -28,6 +30,34 @@ func TestConcurrentManualRunsStartOnce(t *testing.T) {
 	}
 	if clients.Wait(); started.Load() != 1 {
 		t.Errorf("%d runs were submitted, want 1", started.Load())
+	}
+}
+
+// Each round makes a regular run due while a manual run and a retry are submitted. The runs never finish.
+func TestRegularRunsExcludeManualRunsAndRetries(t *testing.T) {
+	ctx, q, _ := startQueue(t)
+	c := q.(ops.Direct).Client
+	for round := range 10 {
+		name := string(rune('a' + round))
+		must(q.PutSchedule(ctx, name, task.Schedule{Cron: "@yearly", Overlap: task.OverlapSkip, Spec: `{"handler":"work","held":true}`}))
+		retry, past := task.Spec{Handler: "work", Held: true, Name: name, Schedule: name}, time.Now().AddDate(-1, 0, -1)
+		var clients sync.WaitGroup
+		clients.Go(func() { _, _ = c.RunSchedule(ctx, name) })
+		clients.Go(func() { _, _ = c.Resubmit(ctx, retry, retry, submit.Elements{}) })
+		_, _, err := c.SetSchedule(ctx, name, func(s *task.Schedule, _ bool) error { s.Last = past; return nil })
+		must(0, err)
+		clients.Wait()
+		var s submit.Schedule
+		for s.Task == "" || !s.Schedule.Last.After(past) {
+			s = must(c.Schedule(ctx, name))
+		}
+		var runs []task.ID
+		for run, err := range ops.ScheduleRuns(ctx, q, name, false) {
+			runs = append(runs, must(run, err).ID)
+		}
+		if !slices.Equal(runs, []task.ID{s.Task}) {
+			t.Errorf("the runs are %v, want only %s", runs, s.Task)
+		}
 	}
 }
 

@@ -97,6 +97,9 @@ func (d Direct) resume(ctx context.Context, ids []task.ID, how rerun.Request, re
 		if root := w.workflow.FamilyRoot(); !covered[root] && ctx.Err() == nil {
 			covered[root] = true
 			h, plan, err := d.RepairWorkflow(ctx, w.workflow.ID, how)
+			if errors.Is(err, rerun.ErrNoStep) {
+				err = InvalidError(err.Error())
+			}
 			report(Rerun{w.workflow.ID, newRef(h), plan}, err)
 		}
 	}

@@ -79,6 +79,8 @@ type activeArray struct {
 	// These fields are as of the end of the last round in which the array had changed.
 	alarm   time.Duration // the result of arrayTable.alarmOf as a clock.elapsed value; 0 if there is none
 	watched uint32        // the result of activeArray.watchedGeneration
+
+	readWhileRunning bool // the last read found unreported elements on workers
 }
 
 // Saving holds the element states that a SaveElements move writes.
@@ -381,7 +383,9 @@ func (p *planner) advanceArray(u Unit, a *activeArray) {
 		return
 	}
 	if !a.IsOver() {
-		if a.IsFresh() { // the states were just read, so delay the next read
+		// Delay a read that would return the same states. If ranges were running during the last read, they have
+		// ended since, and their reports may not have arrived yet.
+		if a.IsFresh() && !a.readWhileRunning {
 			a.parkedUntil = b.clock.now.Add(parkTime)
 		}
 		a.invalidate()
@@ -455,6 +459,7 @@ func (b *Board) elementsRead(u Unit, answer Answer) {
 		return
 	}
 	a.generation++
+	a.readWhileRunning = len(answer.Elements.Owed) > 0
 	b.observeParts(u, a, answer.Elements.Parts)
 	a.missing, a.maxRanges, a.perWorker = 0, answer.Spec.Array.Together, answer.Spec.Array.PerWorker
 	a.numbering = &task.Array{Count: answer.Spec.Array.Count, First: answer.Spec.Array.First, Step: answer.Spec.Array.Step}

@@ -511,3 +511,18 @@ func TestArrayEndsEarlyAfterItsWorkerDied(t *testing.T) {
 		})
 	}
 }
+
+// After a takeover, the master reads an array while a range runs. The range's assignment then disappears before
+// any report arrives, which must not delay the next read by parkTime.
+func TestArrayIsReadAgainWhenInheritedRangeEnds(t *testing.T) {
+	s := newArraySim(t, 1)
+	s.spec = task.Spec{Shell: "true", Array: &task.Array{Count: 1}}
+	s.settle()
+	s.b.arrays.markDirty(Unit{Task: 1}).invalidate()
+	s.settle()
+	clear(s.lists["w1"])
+	s.change("w1")
+	if s.settle(); len(s.lists["w1"]) != 1 {
+		t.Errorf("the unreported element was not assigned again: %v", s.lists)
+	}
+}

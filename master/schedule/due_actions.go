@@ -62,6 +62,9 @@ func (b *Book) Steps(now time.Time, most int) (steps []Step) {
 func (e *entry) step(now time.Time) (Step, bool) {
 	r := e.record
 	if e.lacksTaskID() {
+		if r.Earlier != "" { // a client has created the run
+			e.made = ""
+		}
 		return Step{Kind: Name, Record: r, Task: e.made, Zxid: e.Zxid}, true
 	}
 	due := e.next // the earliest time at which the occurrence could have been handled

@@ -197,7 +197,7 @@ func (b *Book) Done(s Step, made task.ID, now time.Time, err error) {
 	case s.Kind == Submit:
 		e.made = made
 	case s.Kind == Name && e.record.Task == "": // the task was not found, or the schedule was changed concurrently
-		e.made, e.notFound = made, made == ""
+		e.made, e.notFound = made, made == "" && e.Zxid == s.Zxid
 	case s.Kind == Cancel:
 		e.cancelled = s.Task
 	}

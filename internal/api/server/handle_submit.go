@@ -80,6 +80,9 @@ func (c *call) parseStep(ctx context.Context, request api.TaskRequest, steps map
 	if steps == nil && (request.If != "" || len(request.SkipOn) > 0 || request.AllowFailure || request.Finally) {
 		return m, nil, invalidf(`"if", "skip-on", "allow-failure" and "finally" are only allowed for the steps of a workflow`)
 	}
+	if request.HasUnusedShell() { // Version 1.1.0 accepts such a request.
+		c.w.Header().Set("Warning", `299 mw "shell has no effect on a task without a command line; send run as a string"`)
+	}
 	existing, within, err := request.Dependencies(steps)
 	if err != nil {
 		return m, nil, invalid(err)

@@ -21,8 +21,9 @@ func (s *Server) routeWorkflows() {
 		if err != nil {
 			return api.SubmittedWorkflow{}, err
 		}
+		written := workflow.Keys(spec)
 		workflow.ExpandKeys(&spec)
-		created, err := c.submitWorkflow(ctx, api.Submission[task.Spec]{Key: in.Key, Body: spec})
+		created, err := c.submitExpanded(ctx, spec, in.Key, written)
 		out := api.SubmittedWorkflow{ID: created.ID, Tasks: make(map[string]ops.Ref)}
 		for i, ref := range created.Steps {
 			out.Tasks[spec.Workflow.Plan[i].Name] = ref
@@ -83,16 +84,21 @@ func (c *call) submitWorkflow(ctx context.Context, in api.Submission[task.Spec])
 	if spec.Workflow == nil {
 		return ops.WorkflowRef{}, invalidf(`the spec has no field "workflow"`)
 	}
+	return c.submitExpanded(ctx, spec, in.Key, workflow.Keys(spec))
+}
+
+// submitExpanded admits a workflow, and passes it to [ops.SubmitExpanded].
+func (c *call) submitExpanded(ctx context.Context, spec task.Spec, requestKey string, written []string) (ops.WorkflowRef, error) {
 	if err := c.admitSpec(ctx, &spec); err != nil {
 		return ops.WorkflowRef{}, err
 	}
-	spec.Key = cmp.Or(spec.Key, in.Key)
+	spec.Key = cmp.Or(spec.Key, requestKey)
 	if err := c.reserveKeys(spec.Key, len(spec.Workflow.Plan)); err != nil {
 		return ops.WorkflowRef{}, err
 	}
 	needsReceipt := keyExpires(spec) || slices.ContainsFunc(spec.Workflow.Plan, func(s task.Step) bool { return keyExpires(s.Spec) })
 	created, err := once(ctx, c, needsReceipt, func(ctx context.Context, out *ops.WorkflowRef) (_ effect, err error) {
-		*out, err = c.queue.SubmitWorkflow(ctx, spec)
+		*out, err = ops.SubmitExpanded(ctx, c.queue, spec, written)
 		return effectIf(isCreated(out.Ref), finalEffect), err
 	})
 	created.Joined = created.Joined || c.replayed

@@ -1577,6 +1577,7 @@ export interface OwnersState {
 export interface RerunDecision {
   "action": string;
   "at"?: string;
+  "conditional"?: boolean;
   "held"?: boolean;
   "name": string;
   "reason": string;
@@ -1660,6 +1661,7 @@ export interface TaskArray {
 export interface TaskArtifacts {
   "files"?: string;
   "namespace"?: string;
+  "passed"?: string;
   "result"?: string;
   "spooled"?: boolean;
   "stderr"?: string;

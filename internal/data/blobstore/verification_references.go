@@ -63,6 +63,7 @@ func (r *references) addArtifacts(by Referrer, prefix string, attempt task.Attem
 	r.add(by, prefix+"stderr", ArtifactKey(a, a.Stderr), plainKind)
 	r.add(by, prefix+"result", ArtifactKey(a, a.Result), plainKind)
 	r.add(by, prefix+"files", ArtifactKey(a, a.Files), manifestKind)
+	r.add(by, prefix+"inherited files", ArtifactKey(a, a.Passed), plainKind)
 	for i := first; a.Spooled && i < len(*r); i++ {
 		(*r)[i].spooledOn = task.InstanceName(attempt.Worker)
 	}

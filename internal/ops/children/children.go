@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/internal/policy/parent"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -97,6 +98,9 @@ func (c Submitter[R]) adopt(specs []task.Spec, e submit.Elements) (adopted []tas
 		fmt.Fprint(elements, e.Chosen)
 		suffix := fmt.Sprintf("%x", elements.Sum(nil)[:16])
 		for _, spec := range specs {
+			if forms := workflow.KeyForms(spec); len(forms) > 0 {
+				spec = forms[0]
+			}
 			digests = append(digests, task.DigestSpec(spec.Encode())+suffix)
 		}
 	}

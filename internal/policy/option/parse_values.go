@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/record/secret"
 	"github.com/mwqueue/mw/internal/record/webhook"
 	"github.com/mwqueue/mw/internal/syntax/constraint"
@@ -180,8 +181,7 @@ func parseHook(p *parser, value any) error {
 		return p.named(err)
 	}
 	hook.Interpreter, hook.Secrets = valueOf[string](p.Input, "shell"), secret.ForHook(p.spec.Secrets, hook.Shell)
-	isRelative := strings.HasPrefix(hook.Shell, "./") || strings.HasPrefix(hook.Shell, "../")
-	if isRelative && !strings.Contains(p.spec.Dir, "{") { // The program cannot be in a scratch directory.
+	if workflow.IsRelative(hook.Shell) && !strings.Contains(p.spec.Dir, "{") { // The program cannot be in a scratch directory.
 		hook.Dir = p.spec.Dir
 	}
 	p.store(hook)

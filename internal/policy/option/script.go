@@ -8,7 +8,6 @@ import (
 
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
-	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -18,9 +17,6 @@ var strictOptions = map[string]string{
 	"": "-eo pipefail", "bash": "-eo pipefail", "zsh": "-eo pipefail", "ksh93": "-eo pipefail", "mksh": "-eo pipefail",
 	"sh": "-e", "dash": "-e", "ash": "-e", "ksh": "-e",
 }
-
-// settableOptions matches the arguments of a shell that its command "set" accepts too.
-var settableOptions = lazyregexp.New(`^( ?[-+]([aCeEfuvx]*o [a-z]+|[aCeEfuvx]+))*$`)
 
 // ScriptUse describes the task to which a script belongs.
 type ScriptUse struct {
@@ -47,46 +43,59 @@ func ApplyScript(spec *task.Spec, use ScriptUse) error {
 	if err != nil {
 		return err
 	}
-	options := strings.Join(words[1:], " ")
-	strict, isShell := strictOptions[programName(words[0])]
-	if !isShell || !settableOptions().MatchString(options) {
-		hasPlaceholders := (use.HasItems || use.HasNumbers) && placeholder().MatchString(text)
-		if isShell && !use.IsScript && (hasPlaceholders || len(spec.Stdin) > 0) && !failureOption().MatchString(options) {
-			return nil // The text cannot run as a file, and 1.1.0 accepts it, so the #! line stays a comment.
-		}
-		if isShell && hasPlaceholders {
-			return errors.New("with the options in its #! line, the script cannot have placeholders: use $1 or $MW_INDEX")
-		}
-		if isShell && use.IsScript {
-			text = "set " + strict + "; " + text
-		}
-		return runAsFile(spec, words, text)
+	note := ""
+	if !use.IsScript {
+		note = workflow.RunNote(spec)
 	}
-	if use.IsScript && use.HasItems && firstArgument().MatchString(text) && strings.Contains(text, "{}") {
-		return errors.New(`the script has both $1 and {}, which mw would replace with the item: write "$1" for the item, and \{\} for literal braces`)
+	at := shellIndex(words)
+	if at < 0 {
+		if runAsFile(spec, words, text, note); use.HasItems {
+			spec.Argv = append(spec.Argv, "{}")
+		}
+		return nil
 	}
 	// The prefixes share the first line, so that the shell reports the right line numbers.
-	if options != "" {
-		text = "set " + options + "; " + text
-	}
-	if use.IsScript && use.HasItems && (workflow.ItemFields(*spec)[0] == "" || firstArgument().MatchString(text)) {
-		text = "set -- {}; " + text
-	}
+	shell, prefix := startShell(words, at)
 	if use.IsScript {
-		text = "set " + strict + "; " + text
+		prefix += "set " + strictOptions[programName(words[at])] + "; "
+		text, err = bindItem(text, use)
 	}
-	// Without an interpreter, a worker uses sh, or bash if the text needs it.
-	if spec.Shell = text; programName(words[0]) != "sh" {
-		spec.Interpreter = words[0]
+	if programName(shell) == "sh" { // Without an interpreter, a worker uses sh, or bash if the text needs it.
+		shell = spec.Interpreter
 	}
-	return nil
+	if prefix+text != spec.Shell || shell != spec.Interpreter {
+		spec.Shell, spec.Interpreter = prefix+strings.Replace(text, "\n", note+"\n", 1), shell
+	}
+	return err
 }
 
-var (
-	failureOption = lazyregexp.New(`(^| )-[a-zA-Z]*[euo]`)
-	firstArgument = lazyregexp.New(`\$\{?[1@*]`)
-	placeholder   = lazyregexp.New(`[^$]\{[\pL\pN_#./-]*\}`)
-)
+var firstArgument = lazyregexp.New(`\$\{?[1@*]`)
+
+// bindItem makes the item of a fan-out the argument of a shell script.
+func bindItem(text string, use ScriptUse) (_ string, err error) {
+	if !use.HasItems && !use.HasNumbers {
+		return text, nil
+	}
+	usesArgument := use.HasItems && firstArgument().MatchString(text)
+	if usesArgument && strings.Contains(text, "{}") {
+		return "", errors.New(`the script has both $1 and {}, which mw would replace with the item: write "$1" for the item, and \{\} for literal braces`)
+	}
+	text, err = protectText(text, use)
+	if usesArgument || use.HasItems && workflow.ItemFields(task.Spec{Shell: text})[0] == "" {
+		text = "set -- {}; " + text
+	}
+	return text, err
+}
+
+// shellIndex returns the position of the POSIX shell that the words of a #! line start, or -1.
+func shellIndex(words []string) int {
+	if name := programName(words[0]); name != "env" && name != "busybox" {
+		words = words[:1]
+	}
+	return slices.IndexFunc(words, func(word string) bool {
+		return strictOptions[programName(word)] != "" && !strings.Contains(word, "=")
+	})
+}
 
 func programName(program string) string {
 	_, name := path.Split(program)
@@ -97,14 +106,12 @@ func programName(program string) string {
 func interpreterOf(text, otherwise string) ([]string, error) {
 	first, rest, _ := strings.Cut(text, "\n")
 	line, hasShebang := strings.CutPrefix(first, "#!")
-	words := slices.DeleteFunc(strings.Fields(line), func(word string) bool { return word == "-" })
+	words := slices.DeleteFunc(strings.Fields(line), func(word string) bool { return word == "-" || word == "--" })
 	switch {
 	case strings.TrimSpace(text) == "":
 		return nil, errors.New("the script is empty")
-	case !hasShebang:
+	case !hasShebang || len(words) == 0:
 		return []string{otherwise}, nil
-	case len(words) == 0:
-		return nil, errors.New("the #! line names no interpreter")
 	case strings.TrimSpace(rest) == "":
 		return nil, errors.New("the script has only a #! line: in YAML, start it with | to keep its line breaks")
 	case programName(words[0]) != "env":
@@ -117,14 +124,4 @@ func interpreterOf(text, otherwise string) ([]string, error) {
 		return words[1:], nil
 	}
 	return words, nil
-}
-
-// runAsFile passes the script to its interpreter as a file, like "mw submit --script".
-func runAsFile(spec *task.Spec, interpreter []string, text string) error {
-	if len(spec.Stdin) > 0 {
-		return errors.New("a script for " + interpreter[0] + " cannot have stdin: pass the text with env or input")
-	}
-	spec.Argv, spec.Stdin = jobscript.Script{Name: "script", Interpreter: interpreter}.Argv(nil), task.Stdin(text)
-	spec.Shell, spec.Interpreter = "", ""
-	return nil
 }

@@ -1,24 +1,52 @@
 package option
 
 import (
+	"bytes"
+	"cmp"
+	"os"
+	"os/exec"
 	"testing"
 
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 )
 
-// Version 1.1.0 accepts these values of "run". Only a #! line that decides about failure may cause a refusal.
-func TestRunWithLoginShebang(t *testing.T) {
-	for options, isKept := range map[string]bool{"-l": true, "--login": true, "-le": false, "-l -o pipefail": false} {
-		line := "#!/bin/bash " + options + "\n"
-		for _, given := range []task.Spec{{Shell: line + "echo {}"}, {Shell: line + "cat", Stdin: task.Stdin("text")}} {
-			spec := given
-			err := ApplyScript(&spec, ScriptUse{HasItems: true})
-			if (err == nil) != isKept || string(spec.Encode()) != string(given.Encode()) {
-				t.Errorf("%q became %s, with the error %v", given.Shell, spec.Encode(), err)
-			}
-			if ApplyScript(&given, ScriptUse{IsScript: true, HasItems: true}) == nil {
-				t.Errorf("the script %q was accepted", spec.Shell)
-			}
+// Each text runs as an element with the item "a b", and with "in" as its stdin.
+func TestScriptOutput(t *testing.T) {
+	for _, tt := range []struct {
+		isScript   bool
+		text, want string
+	}{
+		{false, "#!/bin/bash -le\nshopt -q login_shell; echo {} $(cat); false; echo unreachable", "a b in"},
+		{false, "#!/bin/sh -le\necho {}; false; echo unreachable", "a b"},
+		{false, "#!/usr/bin/env -S A=1 bash\necho $A {}", "1 a b"},
+		{false, "#!\necho {}", "a b"},
+		{false, "#!/usr/bin/env -S awk -f\nBEGIN { ARGC = 1 } { print ARGV[1], $0, \"{}\\\\n\" }", `a b in {}\n`},
+		{true, "echo ${1} ${#} '[0-9]{4}x{1}'\nfalse\necho unreachable", "a b 1 [0-9]{4}x{1}"},
+		{true, "#!/bin/bash -l\necho {} '{#}{4}' | awk '{print}'", "a b 1{4}"},
+	} {
+		spec := task.Spec{Shell: tt.text, Stdin: task.Stdin("in\n")}
+		err := ApplyScript(&spec, ScriptUse{IsScript: tt.isScript, HasItems: true})
+		if written := workflow.AsWritten(spec); !tt.isScript && written.Shell != tt.text {
+			t.Errorf("AsWritten = %q, want %q", written.Shell, tt.text)
+		}
+		if err = cmp.Or(err, SetArray(&spec, task.Array{Count: 1}, []string{""})); err == nil {
+			spec, err = array.Fill(spec, 0, []byte(`"a b"`))
+		}
+		if err != nil {
+			t.Fatalf("%q: %v", tt.text, err)
+		}
+		if spec.Shell != "" {
+			spec.Argv = []string{cmp.Or(spec.Interpreter, "bash"), "-c", spec.Shell}
+		}
+		cmd := exec.CommandContext(t.Context(), spec.Argv[0], spec.Argv[1:]...)
+		cmd.Stdin, cmd.Env = bytes.NewReader(spec.Stdin), []string{"HOME=" + t.TempDir(), "PATH=" + os.Getenv("PATH")}
+		for name, value := range spec.Env {
+			cmd.Env = append(cmd.Env, name+"="+value)
+		}
+		if got, err := cmd.Output(); !bytes.HasSuffix(got, []byte(tt.want+"\n")) { // A profile may print text too.
+			t.Errorf("%q printed %q (%v), want %q", tt.text, got, err, tt.want)
 		}
 	}
 }

@@ -7,6 +7,7 @@ package rerun
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"time"
 
@@ -25,6 +26,9 @@ type Request struct {
 	// Renewed maps tasks outside the workflow to the retries that the same repair has submitted.
 	Renewed map[task.ID]task.ID
 }
+
+// ErrNoStep reports that [Request].From names an unknown step.
+var ErrNoStep = errors.New("has no step")
 
 // A State classifies finished work.
 type State int
@@ -45,6 +49,7 @@ type Node struct {
 	Status           task.Status
 	Elements, Undone int    // the number of an array's elements, and how many of them have not succeeded
 	Forced           string // the reason why the node must run whatever its state, if any
+	Conditional      bool   // the node has a condition, or runs only after a failure
 }
 
 // An Edge is a dependency on an earlier node.
@@ -52,6 +57,7 @@ type Edge struct {
 	Node        int
 	ElementWise bool // see [task.EachElement]
 	Outdated    bool // the dependent has seen a failure that a retry has repaired since
+	AcceptsSkip bool // the dependent runs even if the dependency is skipped
 }
 
 // An Action is what a repair does with a node.
@@ -75,6 +81,8 @@ type Decision struct {
 	Held    bool      `json:"held,omitempty"`    // The new task waits until it is released.
 	At      time.Time `json:"at,omitzero"`       // The earliest start time of the new task.
 
+	Conditional bool `json:"conditional,omitempty"` // A condition may skip the new task.
+
 	// StaleInput is true if the node is downstream of successful work that runs again.
 	StaleInput bool `json:"-"`
 }
@@ -96,6 +104,7 @@ func decide(n Node, earlier []Decision) Decision {
 	incomplete, invalid := n.State == Unsuccessful, ""
 	for _, e := range n.After {
 		input := earlier[e.Node]
+		n.Conditional = n.Conditional || input.Conditional && !e.AcceptsSkip
 		d.StaleInput = d.StaleInput || input.Repeats || input.StaleInput
 		switch {
 		case input.Action == Complete && e.ElementWise: // the inputs of successful elements stay the same
@@ -115,6 +124,7 @@ func decide(n Node, earlier []Decision) Decision {
 	case hasSuccess && n.Undone > 0:
 		d.Action, d.Reason = Complete, fmt.Sprintf("%d of %d elements did not succeed", n.Undone, n.Elements)
 	}
+	d.Conditional = n.Conditional && d.Runs()
 	return d
 }
 

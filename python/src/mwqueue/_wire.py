@@ -1580,6 +1580,7 @@ OwnersState = TypedDict("OwnersState", {
 RerunDecision = TypedDict("RerunDecision", {
     "action": 'str',
     "at": NotRequired['str'],
+    "conditional": NotRequired['bool'],
     "held": NotRequired['bool'],
     "name": 'str',
     "reason": 'str',
@@ -1663,6 +1664,7 @@ TaskArray = TypedDict("TaskArray", {
 TaskArtifacts = TypedDict("TaskArtifacts", {
     "files": NotRequired['str'],
     "namespace": NotRequired['str'],
+    "passed": NotRequired['str'],
     "result": NotRequired['str'],
     "spooled": NotRequired['bool'],
     "stderr": NotRequired['str'],

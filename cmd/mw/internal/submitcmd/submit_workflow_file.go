@@ -72,7 +72,7 @@ func submitFile(c *cli.Context) error {
 	if c.Bool("id-only") { // An older master cannot provide an ID.
 		w.spec = w.spec.WithRequires()
 	}
-	ref, err := client.SubmitWorkflow(c.Context, w.spec)
+	ref, err := ops.SubmitExpanded(c.Context, client, w.spec, w.keys)
 	if err != nil {
 		return withWorkflowHint(c, w.file.Key, err)
 	}

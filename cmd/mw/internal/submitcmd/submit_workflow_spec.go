@@ -33,6 +33,7 @@ type workflowFile struct {
 	file  *taskfile.File
 	tasks []fileTask
 	spec  task.Spec    // has a plan, but no dependencies on existing tasks yet
+	keys  []string     // the idempotency keys before their expansion
 	flags *cli.Context // the flags that apply to the whole workflow
 }
 
@@ -84,6 +85,8 @@ func readWorkflow(c *cli.Context) (*workflowFile, error) {
 	if err := w.readOptions(c, format); err != nil {
 		return nil, err
 	}
+	w.warnUnusedShell()
+	w.keys = workflow.Keys(w.spec)
 	for _, variable := range workflow.ExpandKeys(&w.spec) {
 		noteOnce("warning: %s in an idempotency key is not a parameter, so it is not expanded; declare it under params", variable)
 	}
@@ -142,6 +145,23 @@ func (w *workflowFile) readOptions(c *cli.Context, format taskfile.Format) (err 
 		return cmdline.Usagef(c, "%s: %v", w.name, err)
 	}
 	return nil
+}
+
+// warnUnusedShell warns about each "shell" field that affects no command line. Steps can share a field through
+// defaults, so a field is identified by its position.
+func (w *workflowFile) warnUnusedShell() {
+	isHandled := make(map[taskfile.Place]bool)
+	for _, t := range w.tasks {
+		if v, ok := t.Value("shell"); ok && (t.typed.Shell != "" || t.typed.OnSuccess != nil || t.typed.OnFailure != nil) {
+			isHandled[v.At] = true
+		}
+	}
+	for _, t := range w.tasks {
+		if v, ok := t.Value("shell"); ok && !isHandled[v.At] {
+			isHandled[v.At] = true
+			noteOnce("warning: %s:%d: shell has no effect, because %s has no command line; write run as a string", w.name, v.At.Line, t.Name)
+		}
+	}
 }
 
 // runHooksHere gives the workflow's hooks the current directory, if any step has the field "here".

@@ -88,7 +88,10 @@ func resume(c *cli.Context) (err error) {
 	if how.DryRun && len(plan) > 0 {
 		err = cmp.Or(err, planListing(plan).Print(c))
 	}
-	switch err = cmp.Or(err, failed); {
+	err = cmp.Or(err, failed)
+	switch _, invalid := errors.AsType[ops.InvalidError](err); {
+	case invalid:
+		return cmdline.Usagef(c, "%v", err)
 	case errors.Is(err, submit.ErrNotEnded):
 		return &cmdline.Failure{Err: err, Code: 1}
 	case errors.Is(err, ops.ErrWouldSkip):
@@ -123,7 +126,9 @@ func notePlan(r ops.Rerun) {
 		if d.Task != r.Of {
 			target += "/" + d.Name
 		}
-		if d.Repeats {
+		if d.Repeats && d.Conditional {
+			console.Notef("%s may run again, unless a condition skips it: %s", d.Name, d.Reason)
+		} else if d.Repeats {
 			console.Notef("%s runs again: %s", d.Name, d.Reason)
 		}
 		if d.Action == rerun.Drop {
@@ -143,6 +148,9 @@ func planListing(plan []rerun.Decision) cmdline.Listing[rerun.Decision] {
 		Rows:   plan,
 		Header: []string{"NAME", "ID", "ACTION", "REASON"},
 		Cells: func(d rerun.Decision) []string {
+			if d.Conditional {
+				d.Reason += "; a condition may skip it"
+			}
 			if d.Held {
 				d.Reason += "; held"
 			}

@@ -1,0 +1,45 @@
+package server
+
+import (
+	"testing"
+
+	"github.com/mwqueue/mw/task"
+)
+
+// The digests are those that version 1.1.0 stores for the same requests.
+func TestKeyDigestsOfReleasedRequests(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	s := must(f.server.sessions.Session(t.Context()))
+	for _, tt := range []struct{ key, digest, route, fields string }{
+		{"shell", "dd866f997d818e9a1bf7fb1a6c1ef51a", "tasks", `"run":"#!/bin/bash -e\r\necho a\r\n","shell":"sh"`},
+		{"file", "e82165a042257b3d8071e6cc7756f8ef", "tasks", `"run":"#!/usr/bin/env python3\nprint(1)\n"`},
+		{"stdin", "dfba3a79d51f2ecb41b6de83c51964dc", "tasks", `"run":"#!/usr/bin/awk -f\n{ print \"\\t\" }\n","stdin":"a"`},
+		{"login", "c330fe9c9d6428a643d26224780233cd", "tasks", `"run":"#!/bin/bash -le\necho {}\n","values":["a"]`},
+		{"hook", "b527aa49fb6c56c0b0cd6b1c493e6878", "tasks", `"run":"true","dir":"/","on-failure":"./alert"`},
+		{"flow", "5dd8fa13a3588f15cc5e905a64552961", "workflows",
+			`"on-failure":"echo $S","tasks":{"a":{"run":"#!/bin/bash\ntrue","dir":"/","secret":{"S":"S"},"on-failure":"echo $S"}}`},
+	} {
+		route, body := "POST /v1/"+tt.route, `{"key":"`+tt.key+`",`+tt.fields+`}`
+		f.expect(201, "task-", "alice", route, body)
+		f.expect(200, `"joined":true`, "alice", route, body)
+		data, _, err := s.Get(t.Context(), task.KeyPath("mw:owner:alice:"+tt.key))
+		if got := task.ParseKey(data).Spec; got != tt.digest {
+			t.Errorf("%s: the digest is %q (%v), want %s", tt.key, got, err, tt.digest)
+		}
+	}
+}
+
+// Version 1.1.0 stores keys without expanding their parameters, as a submitted spec does.
+func TestUnexpandedKeysStillMatch(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	plan := []task.Step{{Name: "a", Spec: task.Spec{Name: "a", Key: "step-$day", Handler: "echo"}}}
+	spec := task.Spec{Key: "load-$day", Workflow: &task.Workflow{Params: map[string]string{"day": "1"}, Plan: plan}}
+	old := must(f.client("alice").SubmitWorkflow(t.Context(), spec))
+	const route, tasks = "POST /v1/workflows", `"tasks":{"a":{"handler":"echo","key":"step-$day"}}}`
+	f.expect(200, string(old.ID), "alice", route, `{"key":"load-$day","params":{"day":"1"},`+tasks)
+	f.expect(201, string(old.Steps[0].ID), "alice", route, `{"params":{"day":"1"},`+tasks)
+	f.expect(201, "task-", "alice", route, `{"key":"load-$day","params":{"day":"2"},`+tasks)
+	must(f.client("alice").TaskWithKey(t.Context(), "step-2"))
+}

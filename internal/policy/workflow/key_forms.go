@@ -1,0 +1,147 @@
+package workflow
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/task"
+)
+
+// KeyForms returns the specs that version 1.1.0 may have built from the same input, the most likely first. That
+// version ignores #! lines and gives hooks fewer settings, and the digests of its idempotency keys must stay
+// valid. The result is empty if neither difference can apply.
+func KeyForms(spec task.Spec) (forms []task.Spec) {
+	if !mayDiffer(&spec) {
+		return nil
+	}
+	for _, dropped := range []hookSecrets{workflowSecrets, noSecrets, allSecrets} {
+		form := keyForm(spec, spec.Step != "", dropped)
+		if len(spec.Requires) > 0 {
+			form.Requires = requiresOf(form, spec)
+		}
+		forms = append(forms, form)
+	}
+	return forms
+}
+
+// requiresOf returns the capabilities of a spec's form. If the caller has derived the spec's capabilities from
+// its fields, they are derived again.
+func requiresOf(form, spec task.Spec) []string {
+	given := spec.Requires
+	if !slices.Equal(given, spec.WithRequires().Requires) {
+		return given
+	}
+	spec.Requires = nil
+	derived := spec.WithRequires().Requires
+	form.Requires = slices.DeleteFunc(slices.Clone(given), func(word string) bool { return slices.Contains(derived, word) })
+	return form.WithRequires().Requires
+}
+
+// hookSecrets selects the hooks whose secrets count as inherited. A spec does not record which secrets were given.
+type hookSecrets int
+
+const (
+	noSecrets hookSecrets = iota
+	workflowSecrets
+	allSecrets
+)
+
+func mayDiffer(s *task.Spec) bool {
+	if s.Workflow != nil && slices.ContainsFunc(s.Workflow.Plan, func(step task.Step) bool { return mayDiffer(&step.Spec) }) {
+		return true
+	}
+	hasSettings := func(hook *task.Spec) bool { return hook != nil && (hook.Dir != "" || len(hook.Secrets) > 0) }
+	return hasSettings(s.OnSuccess) || hasSettings(s.OnFailure) || strings.Contains(notedCode(s), noteStart)
+}
+
+func keyForm(spec task.Spec, isStep bool, dropped hookSecrets) task.Spec {
+	sources, dropsSecrets := []task.Step{{Spec: spec}}, isStep && dropped == allSecrets
+	if spec.Workflow != nil {
+		w := *spec.Workflow
+		w.Plan = slices.Clone(w.Plan)
+		for i := range w.Plan {
+			w.Plan[i].Spec = keyForm(w.Plan[i].Spec, true, dropped)
+		}
+		spec.Workflow, sources, dropsSecrets = &w, w.Plan, dropped != noSecrets
+	}
+	for _, hook := range []**task.Spec{&spec.OnSuccess, &spec.OnFailure} {
+		if *hook != nil && (*hook).Shell != "" && (isStep || spec.Workflow != nil || IsRelative((*hook).Shell)) {
+			*hook = withoutInherited(**hook, sources, dropsSecrets)
+		}
+	}
+	return AsWritten(spec)
+}
+
+// IsRelative reports whether a command line starts with a relative path.
+func IsRelative(line string) bool {
+	return strings.HasPrefix(line, "./") || strings.HasPrefix(line, "../")
+}
+
+func withoutInherited(hook task.Spec, sources []task.Step, dropsSecrets bool) *task.Spec {
+	hook.Secrets = maps.Clone(hook.Secrets)
+	for i := range sources {
+		source := &sources[i].Spec
+		if hook.Dir == source.Dir {
+			hook.Dir = ""
+		}
+		maps.DeleteFunc(hook.Secrets, func(variable, name string) bool { return dropsSecrets && source.Secrets[variable] == name })
+	}
+	return &hook
+}
+
+const noteStart = " #mw:shell="
+
+// RunNote returns a shell comment with the parts of a "run" field that option.ApplyScript overwrites.
+func RunNote(written *task.Spec) string {
+	if strings.Contains(written.Shell, "\r\n") {
+		return noteStart + written.Interpreter + " crlf"
+	}
+	return noteStart + written.Interpreter
+}
+
+var notePattern = lazyregexp.New(`(?m)` + noteStart + `(\S*)( crlf)?$`)
+
+// notedCode returns the shell code that may have a [RunNote].
+func notedCode(s *task.Spec) string {
+	if len(s.Argv) > 3 {
+		return s.Argv[2]
+	}
+	first, _, _ := strings.Cut(s.Shell, "\n")
+	return first
+}
+
+// AsWritten undoes option.ApplyScript for a "run" field. It returns any other spec unchanged.
+func AsWritten(spec task.Spec) task.Spec {
+	note := notePattern().FindStringSubmatch(notedCode(&spec))
+	if note == nil {
+		return spec
+	}
+	if len(spec.Argv) == 0 {
+		spec.Shell = strings.Replace(spec.Shell[max(0, strings.Index(spec.Shell, "#!")):], note[0], "", 1)
+	} else if spec.Shell, spec.Stdin = scriptOfFile(spec); spec.Array != nil || spec.AwaitsItems() {
+		// An array trims its command line, and appends the item unless the line has a placeholder.
+		spec.Shell = strings.TrimRight(spec.Shell, " \t\r\n")
+		if spec.Argv[len(spec.Argv)-1] == "{}" && !wholeItem().MatchString(spec.Shell) {
+			spec.Shell += " {}"
+		}
+	}
+	if spec.Argv, spec.Interpreter = nil, note[1]; note[2] != "" {
+		spec.Shell = strings.ReplaceAll(spec.Shell, "\n", "\r\n")
+	}
+	return spec
+}
+
+// EscapeScript converts a script to an argument for "printf %b" that has no placeholders.
+func EscapeScript(text string) string {
+	return strings.NewReplacer(`\`, `\\`, "{", `\0173`).Replace(text)
+}
+
+// scriptOfFile returns the script that a wrapper receives as an escaped argument or as its stdin.
+func scriptOfFile(spec task.Spec) (text string, stdin task.Stdin) {
+	if len(spec.Argv) > 4 && strings.HasPrefix(spec.Argv[4], "#!") {
+		return strings.NewReplacer(`\\`, `\`, `\0173`, "{").Replace(spec.Argv[4]), spec.Stdin
+	}
+	return string(spec.Stdin), nil
+}

@@ -1,0 +1,114 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+
+	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/task"
+)
+
+// A passedFile is an inherited file that a command has left unchanged. Its content is not stored again: the
+// attempt stores a list of such files, so that the next task in the chain inherits them too.
+type passedFile struct {
+	blob.Entry
+	Origin fileOrigin `json:"origin"`
+}
+
+// A fileOrigin locates an inherited file. It is zero for other inputs.
+type fileOrigin struct {
+	Task task.ID `json:"task,omitempty"` // the task that wrote the file
+	Key  string  `json:"key,omitempty"`  // the content's key in the blob store
+}
+
+const passedListName = "list of inherited files"
+
+// storePassed uploads the list of the files that an attempt passes on. A nil list needs no upload.
+func (w *Worker) storePassed(live context.Context, a *attempt, files []passedFile, r *task.Attempt) {
+	var ref blob.Ref
+	collect := func(ctx context.Context, blobs upload) error {
+		data, err := json.Marshal(files)
+		if err == nil {
+			ref, err = blobs.add(ctx, blob.Bytes(data))
+		}
+		return err
+	}
+	if files != nil && w.storeArtifacts(live, a, r, &artifactSet{name: passedListName, required: true}, collect) {
+		r.Artifacts.Passed = string(ref)
+	}
+}
+
+// readPassed returns the files that are in all of the lists with the given keys. An array therefore does not
+// pass on a file that any of its elements has removed.
+func (h *inheritance) readPassed(ctx context.Context, keys map[string]bool) (common []passedFile, _ error) {
+	counts := make(map[blob.Name]int)
+	for key := range keys {
+		data, err := h.Blobs.Store(downloadPatience).ReadAll(ctx, key, blobstore.MaxValue)
+		if err != nil {
+			return nil, err
+		}
+		var files []passedFile
+		if err := json.Unmarshal(data, &files); err != nil {
+			return nil, fmt.Errorf("%w: %s: %v", blob.ErrMalformed, passedListName, err)
+		}
+		for _, f := range files {
+			if counts[f.Path]++; counts[f.Path] == len(keys) {
+				common = append(common, f)
+			}
+		}
+	}
+	return common, nil
+}
+
+// newestPassed returns the versions of each passed file that no later task in a chain has replaced.
+func (h *inheritance) newestPassed(ctx context.Context) (map[blob.Name][]passedFile, error) {
+	var all []passedFile
+	for _, s := range h.sources {
+		all = append(all, s.passed...)
+	}
+	slices.SortFunc(all, func(a, b passedFile) int { return task.CompareIDs(b.Origin.Task, a.Origin.Task) })
+	versions := make(map[blob.Name][]passedFile)
+	for _, f := range all {
+		isCovered := false
+		for _, newer := range versions[f.Path] {
+			if isCovered = isCovered || newer.Blob == f.Blob && newer.Link == f.Link; !isCovered {
+				upstream, err := h.upstreamOf(ctx, newer.Origin.Task)
+				if err != nil {
+					return nil, err
+				}
+				isCovered = upstream[f.Origin.Task]
+			}
+		}
+		if !isCovered {
+			versions[f.Path] = append(versions[f.Path], f)
+		}
+	}
+	return versions, nil
+}
+
+// addPassed adds the passed files whose paths are free. A path with versions from unrelated chains is omitted
+// with a warning, because the chains may use the same name for their intermediate files.
+func (l *fileList) addPassed(versions map[blob.Name][]passedFile) {
+	isDir := map[blob.Name]bool{".": true}
+	for _, e := range l.entries {
+		isDir[e.Path] = e.Mode().IsDir()
+	}
+	for _, name := range slices.Sorted(maps.Keys(versions)) {
+		_, isTaken := isDir[name]
+		switch f := versions[name][0]; {
+		case isTaken || !isDir[blob.Name(path.Dir(string(name)))]:
+		case len(versions[name]) > 1:
+			const format = "%.100q is not inherited, because tasks %s and %s wrote different files with this path; depend on one of them"
+			l.warning = cmp.Or(l.warning, fmt.Sprintf(format, name, versions[name][1].Origin.Task.Short(), f.Origin.Task.Short()))
+		default:
+			isDir[name], l.origins[name] = f.Mode().IsDir(), f.Origin
+			l.add([]blob.Entry{f.Entry}, func(ref blob.Ref) string { return cmp.Or(l.keys[ref], f.Origin.Key) })
+		}
+	}
+}
