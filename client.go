@@ -160,6 +160,9 @@ func Open(cfg ClientConfig) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := caller.CheckLocalUser(task.CheckOwner); err != nil {
+		service.Log.Warn().Err(err).Msg("invalid user name")
+	}
 	tasks, err := submit.Open(submit.Config{Coordinator: service, Owner: caller.LocalUser(task.CheckOwner), HTTP: cfg.HTTP, Log: service.Log, WaitIfFull: cfg.WaitIfFull})
 	if err != nil {
 		return nil, err

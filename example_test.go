@@ -349,6 +349,9 @@ func ExampleKind_StepResult() {
 	report.Do(mux, func(ctx context.Context, title string) error {
 		one, err1 := square.StepResult(ctx, "one")
 		many, err2 := square.StepResults(ctx, "many")
+		if errors.Is(err2, mw.ErrNoResult) {
+			title, err2 = title+" (incomplete)", nil
+		}
 		fmt.Println(title, one, many, mw.FromContext(ctx).ScheduledAt.IsZero())
 		return errors.Join(err1, err2)
 	})

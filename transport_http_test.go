@@ -217,3 +217,9 @@ func TestHandlersSubmitAsTheirOwner(t *testing.T) {
 		})
 	}
 }
+
+func TestLongFailedStepsHaveNoResultOverHTTP(t *testing.T) {
+	c := newAPICluster(t)
+	workers := c.login("workers", auth.Worker)
+	testFailedStepsHaveNoResult(t, c.login("alice", auth.User), func(mux *mw.Mux) func() { return c.work(workers, mux) })
+}

@@ -17,6 +17,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/runner"
 	"github.com/mwqueue/mw/internal/policy/parent"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
@@ -123,10 +124,14 @@ func remoteStep(j *runner.Job, step string) (results [][]byte, isArray bool, err
 		if !d.Array {
 			return [][]byte{d.Result}, false, nil
 		}
+		gaps := d.WithoutResult
 		for _, e := range d.Elements {
+			for ; gaps > 0 && workflow.FirstElement+len(results) < e.Index; gaps-- {
+				results = append(results, nil)
+			}
 			results = append(results, e.Result)
 		}
-		return results, true, nil
+		return append(results, make([][]byte, max(gaps, 0))...), true, nil
 	}
 	return nil, false, errNoDependency
 }

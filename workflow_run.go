@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"reflect"
+	"slices"
 
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/task"
@@ -86,12 +88,19 @@ func (r *WorkflowRun) StepID(ctx context.Context, name string) (string, error) {
 	return "", fmt.Errorf("mw: %s has no step %q: %w", r.ID(), name, ErrNoTask)
 }
 
+// ErrNoResult reports that a step or an element has no result, usually because it has failed or was skipped.
+// Only the default encoding can detect this. With the [Encoding] option, an empty result is the zero value.
+var ErrNoResult = errors.New("no result: it has failed, was skipped or returned nothing")
+
 // StepResult returns the result of a step of this kind. Call it with the context of a handler whose own
-// step depends on that step. If the step has failed or was skipped, the result is the zero value.
+// step depends on that step. If the step has failed or was skipped, the error wraps [ErrNoResult].
 func (k *Kind[A, R]) StepResult(ctx context.Context, step string) (result R, err error) {
 	encoded, isArray, err := readStep(ctx, step)
 	if err == nil && isArray {
 		err = errors.New("the step is an array: use StepResults")
+	}
+	if err == nil && k.lacksResult(encoded[0]) {
+		err = Permanent(ErrNoResult)
 	}
 	if err == nil {
 		err = decodeResult(k.codec, task.Attempt{Result: encoded[0]}, &result)
@@ -103,7 +112,7 @@ func (k *Kind[A, R]) StepResult(ctx context.Context, step string) (result R, err
 }
 
 // StepResults is like [Kind.StepResult], for a step that is an array. It returns the results in the
-// order of the elements.
+// order of the elements. With [ErrNoResult], it still returns the results, with zero values in the gaps.
 func (k *Kind[A, R]) StepResults(ctx context.Context, step string) (results []R, err error) {
 	encoded, isArray, err := readStep(ctx, step)
 	if err == nil && !isArray {
@@ -116,10 +125,20 @@ func (k *Kind[A, R]) StepResults(ctx context.Context, step string) (results []R,
 	if err != nil {
 		return nil, fmt.Errorf("mw: step %s: %w", step, err)
 	}
+	if i := slices.IndexFunc(encoded, k.lacksResult); i >= 0 {
+		return results, fmt.Errorf("mw: step %s: element %d of %d: %w", step, i+1, len(encoded), Permanent(ErrNoResult))
+	}
 	return results, nil
 }
 
-var errNoDependency = Permanent(errors.New("the running task does not depend on it: use the After option"))
+// lacksResult reports whether an encoded result is absent although the kind has results. JSON is never empty.
+func (k *Kind[A, R]) lacksResult(encoded []byte) bool {
+	_, isJSON := k.codec.(jsonCodec)
+	return len(encoded) == 0 && isJSON && reflect.TypeFor[R]().Size() > 0
+}
+
+var errNoDependency = Permanent(errors.New(
+	"the running task does not depend on it: use the After option; in a Finally step, the result may be lost"))
 
 // readStep returns the encoded results of one of the running step's dependencies.
 func readStep(ctx context.Context, step string) (results [][]byte, isArray bool, err error) {

@@ -3,6 +3,7 @@ package mw_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -87,5 +88,39 @@ func TestConditionsAllowedFailuresAndFinally(t *testing.T) {
 	}
 	if err != nil || got != "lint count delta join clean " {
 		t.Errorf("the steps %q ran, and the error is %v", got, err)
+	}
+}
+
+func TestFailedStepsHaveNoResult(t *testing.T) { testFailedStepsHaveNoResult(t, client, serve) }
+
+func testFailedStepsHaveNoResult(t *testing.T, c *mw.Client, serve func(*mw.Mux) func()) {
+	positive, read, mux := mw.Define[int, int]("positive"), mw.Define[int, mw.None]("read-gaps"), mw.NewMux()
+	positive.Handle(mux, func(_ context.Context, n int) (int, error) {
+		if n < 0 {
+			return 0, mw.Permanent(errors.New("negative"))
+		}
+		return n, nil
+	})
+	read.Do(mux, func(ctx context.Context, _ int) error {
+		if _, err := positive.StepResult(ctx, "one"); !errors.Is(err, mw.ErrNoResult) {
+			t.Errorf("one: got %v", err)
+		}
+		for step, want := range map[string][]int{"some": {0, 2, 0, 4, 0}, "all": {0, 0}} {
+			if got, err := positive.StepResults(ctx, step); !slices.Equal(got, want) || !errors.Is(err, mw.ErrNoResult) {
+				t.Errorf("%s: got %v and %v, want %v and ErrNoResult", step, got, err, want)
+			}
+		}
+		_, err := positive.StepResult(ctx, "zero")
+		return err
+	})
+	defer serve(mux)()
+	w := mw.NewWorkflow("gaps")
+	positive.Step(w, "zero", 0)
+	positive.Step(w, "one", -1, mw.AllowFailure())
+	positive.StepEach(w, "some", []int{-1, 2, -3, 4, -5}, mw.AllowFailure())
+	positive.StepEach(w, "all", []int{-1, -2}, mw.AllowFailure())
+	read.Step(w, "read", 0, mw.Finally())
+	if err := orPanic(w.Submit(t.Context(), c)).Wait(t.Context()); err != nil {
+		t.Fatal(err)
 	}
 }

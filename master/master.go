@@ -91,7 +91,9 @@ func (m *Master) Run(ctx context.Context) error {
 	defer server.Close()
 	watching, stopWatching := context.WithCancel(ctx)
 	defer stopWatching()
-	wg.Go(func() { certexpiry.Watch(watching, m.cfg.Log, m.cfg.KeyFile, m.cfg.CertFile, m.cfg.APICertFile) })
+	wg.Go(func() {
+		certexpiry.Watch(watching, m.cfg.Log, m.cfg.KeyFile, m.cfg.CertFile, m.cfg.CAFile, m.cfg.APICertFile)
+	})
 
 	var pause coordinator.Backoff
 	for {
@@ -201,6 +203,9 @@ type Config struct {
 	// CertFile is the path of this process's certificate, if it is not in KeyFile. The
 	// certificate's expiry is logged and exported as a metric.
 	CertFile string
+
+	// CAFile is the path of the trusted CAs, if they are not in KeyFile. Their expiry is reported too.
+	CAFile string
 
 	// APICertFile is the path of the HTTP API's certificate, if it has its own. The master reports its
 	// expiry like that of CertFile.

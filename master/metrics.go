@@ -103,7 +103,7 @@ func (l *leader) load() load {
 // and, while the master leads, the load of the queues.
 func (m *Master) Metrics() http.Handler {
 	return metrics.Handler(func(ctx context.Context, p *metrics.Page) {
-		certexpiry.WriteMetrics(p, m.cfg.KeyFile, m.cfg.CertFile, m.cfg.APICertFile)
+		certexpiry.WriteMetrics(p, m.cfg.KeyFile, m.cfg.CertFile, m.cfg.CAFile, m.cfg.APICertFile)
 		procmetrics.Write(p)
 		term := m.counters.write(p)
 		if term == 0 {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/policy/lostfiles"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
@@ -277,7 +278,7 @@ var (
 	// ErrFilesConflict reports that the files of several array elements do not fit into one tree.
 	ErrFilesConflict = errors.New("each element needs its own directory")
 
-	// ErrFilesIncomplete reports that the files of some array elements are not available.
+	// ErrFilesIncomplete reports that some files of a task or an array are not available.
 	ErrFilesIncomplete = errors.New("submit: some files are missing")
 )
 
@@ -286,11 +287,14 @@ var (
 func (a *Array) elementsWithFiles(ctx context.Context, progress *array.Progress, some []array.Range) (all []elementFiles, incomplete, err error) {
 	var lost []array.Range
 	missing, fetchErr := a.Records(ctx, some, func(e Element) error {
-		switch state := progress.At(e.Position); {
-		case !state.Ended():
-		case !state.Matches(e.Attempt) || strings.Contains(e.Error, "files not kept"):
+		state := progress.At(e.Position)
+		if !state.Ended() {
+			return nil
+		}
+		if !state.Matches(e.Attempt) || lostfiles.Reason(e.Attempt) != "" {
 			lost = retries.AppendRange(lost, array.Range{First: e.Position, Last: e.Position})
-		case e.Files > 0:
+		}
+		if state.Matches(e.Attempt) && e.Files > 0 {
 			e.Result = nil
 			all = append(all, elementFiles{Element: e, run: a.id})
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/policy/lostfiles"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
 )
@@ -180,15 +181,27 @@ type File = output.File
 // Files calls the "list" callback for each file and directory that a finished attempt left in its
 // scratch directory. A directory precedes its contents. For the last attempt, r is the task's
 // result; for an earlier attempt, pass Result{Attempts: n, Last: …}. The error wraps [ErrNoFiles]
-// if there are no files. An error from the callback is returned unchanged.
+// if there are no files. If the worker could not keep every file, Files lists the others and returns
+// [ErrFilesIncomplete]. An error from the callback is returned unchanged.
 func (h *Handle) Files(ctx context.Context, r Result, list func(File) error) error {
-	return h.files(ctx, r, output.OnlyList, func(f File, _ io.Reader) error { return list(f) })
+	return cmp.Or(h.listKeptFiles(ctx, r, list), h.checkAllFilesKept(r))
 }
 
 // ReadFiles is like [Handle.Files], but also passes each file's contents to the callback, which
 // need not consume them. ReadFiles resumes the transfer after a broken connection.
 func (h *Handle) ReadFiles(ctx context.Context, r Result, read func(File, io.Reader) error) error {
-	return h.files(ctx, r, "", read)
+	return cmp.Or(h.files(ctx, r, "", read), h.checkAllFilesKept(r))
+}
+
+func (h *Handle) listKeptFiles(ctx context.Context, r Result, list func(File) error) error {
+	return h.files(ctx, r, output.OnlyList, func(f File, _ io.Reader) error { return list(f) })
+}
+
+func (h *Handle) checkAllFilesKept(r Result) error {
+	if reason := lostfiles.Reason(r.Last); reason != "" {
+		return fmt.Errorf("%w: %s: %s", ErrFilesIncomplete, h.id, reason)
+	}
+	return nil
 }
 
 func (h *Handle) filesFromWorker(ctx context.Context, r Result, query string, read func(File, io.Reader) error) error {
@@ -225,7 +238,7 @@ func (h *Handle) filesFromWorker(ctx context.Context, r Result, query string, re
 // skipped, and the callback's "why" argument holds the reason. A partly transferred file is
 // removed.
 func (h *Handle) SaveFiles(ctx context.Context, r Result, dir string, overwrite bool, saved func(f File, why error)) error {
-	list := func(each func(File) error) error { return h.Files(ctx, r, each) }
+	list := func(each func(File) error) error { return h.listKeptFiles(ctx, r, each) }
 	read := func(each func(File, io.Reader) error) error { return h.ReadFiles(ctx, r, each) }
 	return output.SaveFiles(dir, overwrite, list, read, saved)
 }

@@ -23,7 +23,9 @@ func drainNode(ctx context.Context, s *coordinator.Session, name string, d *task
 	}
 	hasInstance := slices.ContainsFunc(instances, func(instance string) bool { return task.InstanceName(instance) == name })
 	reason, now := d.Reason, time.Now().UTC()
+	isDown := false
 	err = nodes.Update(ctx, s, name, func(r *nodes.Record) {
+		isDown = !hasInstance && r.Exists()
 		switch {
 		case !d.Draining:
 			r.Reason, r.DrainedBy, r.DrainedAt = "", "", time.Time{}
@@ -34,5 +36,17 @@ func drainNode(ctx context.Context, s *coordinator.Session, name string, d *task
 		}
 		d.Reason = r.Reason
 	})
+	if err == nil && isDown && !isRecorded {
+		err = nodeDownError{}
+	}
 	return isRecorded, err
 }
+
+// A nodeDownError reports a drain without a reason, which needs a running worker.
+type nodeDownError struct{}
+
+func (nodeDownError) Error() string {
+	return "the node is down; give a reason (--reason) to keep it drained when its worker starts"
+}
+
+func (nodeDownError) Unwrap() error { return ErrNoWorker }

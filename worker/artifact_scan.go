@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/policy/lostfiles"
 	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
@@ -77,7 +78,13 @@ func warnAboutUnreadableFiles(dir string, r *task.Attempt) {
 	if err != nil || !top.IsDir() {
 		return
 	}
+	warn := func(name string) { // The text comes first, because the history truncates warnings.
+		r.Warning = strings.TrimSuffix(fmt.Sprintf("%s, starting with %.200q; %s", lostfiles.Unreadable, name, r.Warning), "; ")
+	}
 	root, err := os.OpenRoot(dir)
+	if errors.Is(err, fs.ErrPermission) {
+		warn(".")
+	}
 	if err != nil {
 		return
 	}
@@ -92,8 +99,7 @@ func warnAboutUnreadableFiles(dir string, r *task.Attempt) {
 		}
 		denied := errors.Is(err, fs.ErrPermission)
 		if denied {
-			text := fmt.Sprintf("files without read permission are omitted, starting with %.200q", name)
-			r.Warning = strings.TrimPrefix(r.Warning+"; "+text, "; ")
+			warn(name)
 		}
 		if visited++; denied || visited > blob.MaxEntries {
 			return fs.SkipAll

@@ -183,6 +183,9 @@ type Config struct {
 	// certificate's expiry is logged and exported as a metric.
 	CertFile string
 
+	// CAFile is the path of the trusted CAs, if they are not in KeyFile. Their expiry is reported too.
+	CAFile string
+
 	// Version is shown in the worker's registration.
 	Version string
 

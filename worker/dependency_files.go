@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/data/dependency"
+	"github.com/mwqueue/mw/internal/policy/lostfiles"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/lookup"
@@ -104,9 +105,12 @@ func (h *inheritance) add(ctx context.Context, a task.After) error {
 		} else if strings.Contains(r.Error+r.Warning, passedListName) {
 			return dependency.MissingError(fmt.Sprintf("the %s of %s is not in the blob store", passedListName, name))
 		}
+		if reason := lostfiles.Reason(r); reason != "" {
+			return dependency.MissingError(fmt.Sprintf("files of %s are not in the blob store: %s", name, reason))
+		}
 		if r.Artifacts.Files != "" {
 			all = append(all, r.Artifacts)
-		} else if r.Files > 0 || strings.Contains(r.Error, "files not kept") {
+		} else if r.Files > 0 {
 			return dependency.MissingError(fmt.Sprintf("the files of %s are not in the blob store", name))
 		}
 		return cmp.Or(h.CheckUploaded(ctx, r, r.Artifacts.Files), h.CheckUploaded(ctx, r, r.Artifacts.Passed))

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mwqueue/mw/internal/policy/lostfiles"
 	"github.com/mwqueue/mw/internal/sys/diskspace"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/output"
@@ -77,7 +78,7 @@ func (d *directory) excuseFailure(a *attempt, s *scratch, began time.Time, r *ta
 	var used diskspace.Amount
 	if cause != nil && s != nil && !s.isPristine() { // the files are incomplete, and take up the missing space
 		d.removeTree(s.path)
-		r.Error = strings.TrimPrefix(r.Error+"; files not kept: "+cause.Error(), "; ")
+		r.Error = strings.TrimPrefix(r.Error+"; "+lostfiles.NotKept+": "+cause.Error(), "; ")
 		used = h.usageOf(root).Free.Beyond(before.Free)
 	}
 	limit, reason := maxFreedDiskReruns, "the worker's disk was full"

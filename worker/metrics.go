@@ -121,7 +121,7 @@ func (w *Worker) Metrics() http.Handler {
 		w.blobs.writeMetrics(p)
 		p.Metric("mw_worker_disconnected_tasks", metrics.Gauge, "Attempts that the worker keeps while it has no session.")
 		p.Value(float64(w.disconnected.Load()))
-		certexpiry.WriteMetrics(p, w.cfg.KeyFile, w.cfg.CertFile)
+		certexpiry.WriteMetrics(p, w.cfg.KeyFile, w.cfg.CertFile, w.cfg.CAFile)
 		procmetrics.Write(p)
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/launch/container"
+	"github.com/mwqueue/mw/internal/policy/lostfiles"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/task"
@@ -244,8 +245,7 @@ func (w *Worker) keepFiles(live context.Context, a *attempt, dir string, r *task
 	if r.Files = files; err == nil {
 		return
 	}
-	// Clients search the record for the text "files not kept", so do not change it.
-	r.Error = strings.TrimPrefix(r.Error+"; files not kept: "+err.Error(), "; ")
+	r.Error = strings.TrimPrefix(r.Error+"; "+lostfiles.NotKept+": "+err.Error(), "; ")
 	if ctx.Err() != nil && r.Outcome == task.OutcomeDone {
 		r.Outcome = task.OutcomeInterrupted
 	}

@@ -219,7 +219,7 @@ func (w *Worker) runUntilStopped(ctx context.Context, drain <-chan struct{}) err
 	defer w.containers.Close()
 	wg.Go(func() { w.dir.outputs.Prune(background) })
 	wg.Go(func() { w.dir.outputs.Serve(background, w.listener, false, w.routes(), w.advertised, w.cfg.Listen) })
-	wg.Go(func() { certexpiry.Watch(background, w.cfg.Log, w.cfg.KeyFile, w.cfg.CertFile) })
+	wg.Go(func() { certexpiry.Watch(background, w.cfg.Log, w.cfg.KeyFile, w.cfg.CertFile, w.cfg.CAFile) })
 	if w.traces != nil {
 		wg.Go(func() { w.traces.Run(background) })
 	}

@@ -51,6 +51,7 @@ func (s *Server) openListeners() (err error) {
 		}
 	}
 	s.cfg.Operators.CertFile, s.cfg.Operators.PeerCertFile = t.Cert, s.cfg.Ensemble.TLS.Cert
+	s.cfg.Operators.CAFile, s.cfg.Operators.PeerCAFile = t.CA, s.cfg.Ensemble.TLS.CA
 	if s.endpoints, err = operators.Listen(s.cfg.Operators, s, s.log, rateLimited(s.cfg.Log)); err != nil {
 		return fmt.Errorf("zkserver: %w", err)
 	}

@@ -44,7 +44,7 @@ func (s *Server) Run(ctx context.Context) error {
 	start(s.runNode)
 	start(func(ctx context.Context) error { s.endpoints.Serve(ctx); return nil })
 	start(func(ctx context.Context) error {
-		certexpiry.Watch(ctx, s.log, s.cfg.TLS.Cert, s.cfg.Ensemble.TLS.Cert)
+		certexpiry.Watch(ctx, s.log, s.cfg.TLS.Cert, s.cfg.Ensemble.TLS.Cert, s.cfg.TLS.CA, s.cfg.Ensemble.TLS.CA)
 		return nil
 	})
 	standalone := s.cfg.Ensemble.standalone()

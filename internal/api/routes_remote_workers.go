@@ -183,7 +183,8 @@ type DependencyResult struct {
 	Array    bool               `json:"array,omitempty" doc:"The dependency is a job array or a fan-out."`
 	Elements []JobElementResult `json:"elements,omitempty" doc:"The elements of an array that have a result, in order. For after-each, only the element with the job's index."`
 
-	ResultMasked bool `json:"result_masked,omitempty" doc:"The value of a secret was replaced in one of these results."`
+	WithoutResult int  `json:"without_result,omitempty" doc:"The number of gaps in elements, such as failed elements. It may be absent if no element has a result."`
+	ResultMasked  bool `json:"result_masked,omitempty" doc:"The value of a secret was replaced in one of these results."`
 }
 
 // A JobElementResult is the result of one element of a dependency.

@@ -60,6 +60,13 @@ def test_allowed_failure_and_finally(anywhere, tmp_path):
     assert notes(tmp_path) == "built cleaned" and handle[output].result() is None
 
 
+def test_omitted_elements_cause_a_warning():
+    after = [{"task": "task-1", "elements": [{"index": 2, "result": "7"}], "without_result": 1}]
+    fields = {"task": "task-2", "handler": "sum", "attempt": 1, "fence": 1, "idempotency_key": "k", "after": after}
+    with pytest.warns(RuntimeWarning, match="omit the elements"):
+        assert mw.Job(fields, lambda fraction, text: None).result_of("task-1") == [7]
+
+
 def test_conditions(cluster, tmp_path):
     flow = mw.Workflow()
     mode = flow.add(tasks.echo.options(queue="repairs", name="mode"), "full")

@@ -24,6 +24,8 @@ type stopState struct {
 	lingering bool      // the first process was reaped, but the command has not ended
 	holdUntil time.Time // see holdTime
 	groupGone bool      // the process group is empty, so its ID may be reused
+
+	filters *proctree.FilterWait // set before the command lingers, if it has left processes
 }
 
 // signalGroupLocked signals the process group of a command that has started and has not ended.
@@ -81,6 +83,9 @@ func (g *guard) orphansOf(c *child) []int {
 // linger waits until a command whose first process was reaped may end. It then kills the remaining
 // processes and reports the exit. It runs in its own goroutine.
 func (g *guard) linger(c *child) {
+	if c.filters != nil {
+		g.awaitFilters(c)
+	}
 	for pause := time.Millisecond; !g.tryEnd(c); pause = min(2*pause, proctree.PollInterval) {
 		time.Sleep(pause)
 	}

@@ -2,14 +2,14 @@ package guard
 
 import (
 	"syscall"
+	"time"
 
 	"github.com/mwqueue/mw/internal/sys/proctree"
 )
 
-// countLeftoversLocked returns the number of processes that the command c, which has exited but is
-// not yet reaped, left running. It counts only processes whose parent has exited, and returns 0 on
-// systems without /proc. The caller must hold g.reaping.
-func (g *guard) countLeftoversLocked(c *child, leader int) (n int) {
+// leftoversLocked returns the processes that the command c, which has exited, left behind. It lists only
+// processes whose parent has exited, and none on systems without /proc. The caller must hold g.reaping.
+func (g *guard) leftoversLocked(c *child, leader int) (pids []int) {
 	list, _ := g.orphanList.read()
 	for _, pid := range list {
 		if pid == leader {
@@ -31,9 +31,41 @@ func (g *guard) countLeftoversLocked(c *child, leader int) (n int) {
 				continue
 			}
 		}
+		pids = append(pids, pid)
+	}
+	return pids
+}
+
+func countRunning(pids []int) (n int) {
+	for _, pid := range pids {
 		if proctree.KeepsRunning(pid) {
 			n++
 		}
 	}
 	return n
+}
+
+// awaitFilters waits until a lingering command's filters have finished, or until the command is stopped.
+func (g *guard) awaitFilters(c *child) {
+	leftovers := func() []int {
+		g.reaping.Lock()
+		defer g.reaping.Unlock()
+		return g.leftoversLocked(c, c.pid)
+	}
+	for pause := time.Millisecond; ; pause = min(2*pause, proctree.PollInterval) {
+		isPending := c.filters.Pending(leftovers)
+		running := countRunning(leftovers())
+		g.mu.Lock()
+		c.groupGone = c.groupGone || !proctree.GroupExists(c.pid)
+		isStopped := c.stopping || c.killed || c.revoked
+		if !isStopped {
+			c.end.Leftovers = running
+			c.end.finished = c.end.finished || !isPending && !c.end.Terminated()
+		}
+		g.mu.Unlock()
+		if isStopped || !isPending {
+			return
+		}
+		time.Sleep(pause)
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/mwqueue/mw/internal/sys/proctree"
 	"github.com/mwqueue/mw/internal/sys/procusage"
 )
 
@@ -41,16 +42,20 @@ func (g *guard) reap(dead exit) {
 		g.syncSignals()
 	}
 	g.reaping.Lock()
-	leftovers := 0
+	var leftovers []int
 	if c != nil {
-		leftovers = g.countLeftoversLocked(c, dead.pid)
+		leftovers = g.leftoversLocked(c, dead.pid)
 	}
+	running := countRunning(leftovers)
 	g.mu.Lock()
 	status, used := dead.reap()
 	unmonitored := false
 	if c != nil {
 		delete(g.pids, dead.pid)
-		c.end.Leftovers = leftovers
+		c.end.Leftovers = running
+		if len(leftovers) > 0 && !status.Signaled() {
+			c.filters = proctree.NewFilterWait(c.Argv)
+		}
 		if g.reportsUsage {
 			c.end.Usage = procusage.FromRusage(&used)
 		}
@@ -115,14 +120,15 @@ func (g *guard) exitedLocked(c *child, status syscall.WaitStatus) {
 	}
 	hold := g.holdLocked(c)
 	// A surviving command may have the same tag. Lingering identifies the orphans of a revoked command exactly.
-	if c.revoked && !g.hasSurvivorsLocked() || !c.revoked && !c.stopping && (c.killed || hold <= 0) {
+	if c.revoked && !g.hasSurvivorsLocked() || !c.revoked && !c.stopping && (c.killed || hold <= 0 && c.filters == nil) {
 		// The group's ID is not reused while it has members, nor before the PID space wraps around.
 		c.signalGroupLocked(syscall.SIGKILL)
 		c.reaped, c.end.Revoked = true, c.revoked || c.overdue
 		return
 	}
 	c.lingering, c.holdUntil = true, time.Now().Add(hold)
-	c.end.finished = !c.stopping && !c.revoked && !c.end.Terminated()
+	isWriting := c.filters != nil && c.filters.Expected
+	c.end.finished = !c.stopping && !c.revoked && !c.end.Terminated() && !isWriting
 	g.lingering++
 	g.events.send(appendCommand(nil, frameStarted, c.id, 0)) // The PID may be reused.
 }

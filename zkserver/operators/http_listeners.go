@@ -43,6 +43,9 @@ type Config struct {
 	// CertFile and PeerCertFile are the paths of the server's certificates, whose expiry is exported
 	// as a metric. The server sets them from its TLS configuration.
 	CertFile, PeerCertFile string
+
+	// CAFile and PeerCAFile are the paths of the trusted CAs, whose expiry is exported too.
+	CAFile, PeerCAFile string
 }
 
 // secure reports whether an address is served over TLS.
@@ -112,7 +115,7 @@ func Listen(c Config, src Source, log, noisy zerolog.Logger) (*Endpoints, error)
 	if c.Metrics == "" {
 		return e, nil
 	}
-	metrics := metricsHandler(src, c.ProcessMetrics, c.CertFile, c.PeerCertFile)
+	metrics := metricsHandler(src, c.ProcessMetrics, c.CertFile, c.PeerCertFile, c.CAFile, c.PeerCAFile)
 	if c.Metrics == c.Admin {
 		mux.Handle("/metrics", metrics)
 		e.Metrics = e.Admin

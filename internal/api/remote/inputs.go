@@ -126,6 +126,7 @@ func (w *Worker) readResult(ctx context.Context, reader dependency.Reader, a tas
 	err = reader.Elements(ctx, a, id, func(number int, result []byte) error {
 		if limit -= len(result) - len(results[number]); len(result) == 0 {
 			delete(results, number)
+			r.WithoutResult++
 		} else if results[number] = result; limit < entryBytes*len(results) {
 			return errResultsTooLarge
 		}

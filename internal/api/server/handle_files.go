@@ -96,7 +96,7 @@ func (c *call) getArchive(ctx context.Context, in api.ArchiveRequest) error {
 		sums = append(sums, crc32.ChecksumIEEE(header))
 		return err
 	})
-	if err != nil {
+	if unlessIncomplete(err) != nil {
 		return err
 	}
 	c.asAttachment(string(in.ID) + ".tar")
@@ -119,10 +119,18 @@ func (c *call) writeArchive(ctx context.Context, r submit.Result, sums []uint32,
 		}
 		return err
 	})
-	if err != nil || len(sums) > 0 {
+	if err = unlessIncomplete(err); err != nil || len(sums) > 0 {
 		return cmp.Or(err, download.ErrChanged)
 	}
 	return archive.Close()
+}
+
+// unlessIncomplete lets an archive hold the files that were kept. The listing reports the missing files.
+func unlessIncomplete(err error) error {
+	if errors.Is(err, submit.ErrFilesIncomplete) {
+		return nil
+	}
+	return err
 }
 
 func tarHeader(f submit.File) *tar.Header {

@@ -39,6 +39,7 @@ export interface DependencyResult {
   "result"?: string | Record<string, any>;
   "result_masked"?: boolean;
   "task": string;
+  "without_result"?: number;
 }
 
 export interface Diagnosis {

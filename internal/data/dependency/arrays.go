@@ -24,18 +24,21 @@ import (
 
 // Elements passes the result of each element of the array that [Reader.Resolve] returned to the
 // write function, with the element's number. A later call for an element replaces an earlier call. If
-// no element has a result, Elements makes no call, so that waiting for a large array stays cheap.
+// no element has a result, Elements makes no call, so that waiting for a large array stays cheap. The
+// exception is a handler's step with unsuccessful elements, which must not look like a fan-out without items.
 func (d Reader) Elements(ctx context.Context, dependency task.After, id task.ID, write func(number int, result []byte) error) error {
 	shape, sources, err := d.findSources(ctx, dependency, id)
 	if err != nil {
 		return err
 	}
-	written := make([]bool, shape.Count)
+	written, hasGaps := make([]bool, shape.Count), false
+	isUnsuccessful := func(l array.Letter) bool { return l != array.Done && l != array.NotChosen }
 	for run, states := range sources {
 		a, err := d.readFinishedArray(ctx, run)
 		if err != nil {
 			return err
 		}
+		hasGaps = hasGaps || a.spec.Handler != "" && a.spec.StepOf != "" && slices.ContainsFunc(states, isUnsuccessful)
 		if err := d.readElementResults(ctx, a, states, func(position int, result []byte) error {
 			if len(result) == 0 && !written[position] {
 				return nil
@@ -46,7 +49,7 @@ func (d Reader) Elements(ctx context.Context, dependency task.After, id task.ID,
 			return err
 		}
 	}
-	if !slices.Contains(written, true) {
+	if !hasGaps && !slices.Contains(written, true) {
 		return nil
 	}
 	for _, states := range sources {

@@ -131,7 +131,7 @@ func run(req *request, start Starter, signals <-chan os.Signal, onTerminate func
 	}
 	pid := p.Pid
 	sampler := procusage.Start(func() int { return pid })
-	s := supervisor{pid: pid, grace: req.Grace, onTerminate: onTerminate}
+	s := supervisor{text: append([]string{req.Spec.Shell}, req.Spec.Argv...), pid: pid, grace: req.Grace, onTerminate: onTerminate}
 	e := s.wait(signals)
 	r.Usage, r.Leftovers = sampler.Stop(), proctree.RunningChildren()
 	killRest(pid)

@@ -10,6 +10,7 @@ import (
 
 // A supervisor is init's handle for the running command.
 type supervisor struct {
+	text        []string // the command's line and arguments
 	pid         int
 	grace       time.Duration
 	onTerminate func() // called before SIGTERM is forwarded
@@ -29,18 +30,20 @@ type exit struct {
 const signalLag = time.Second
 
 // wait forwards signals until the command's first process has exited. After SIGTERM, it also waits for
-// the other processes, at most for the grace period.
+// the other processes, at most for the grace period. After a normal exit, it waits for filters.
 func (s *supervisor) wait(signals <-chan os.Signal) (e exit) {
 	exited := make(chan exit, 1)
 	go reapChildren(s.pid, exited)
 	var exitedAt time.Time
 	var poll <-chan time.Time
+	var filters *proctree.FilterWait
+	orphans := func() []int { return proctree.Children(os.Getpid()) }
 	for {
 		select {
 		case sig := <-signals:
 			s.forward(sig.(syscall.Signal), exitedAt.IsZero())
 		case e = <-exited:
-			exitedAt = time.Now()
+			exitedAt, filters = time.Now(), proctree.NewFilterWait(s.text)
 		case <-poll:
 		}
 		if exitedAt.IsZero() {
@@ -52,7 +55,8 @@ func (s *supervisor) wait(signals <-chan os.Signal) (e exit) {
 		} else if e.status.Signal() == syscall.SIGTERM {
 			limit = signalLag
 		}
-		if s.killed || time.Since(exitedAt) >= limit || !s.hasProcesses() {
+		hasFilters := !s.terminated && !e.status.Signaled() && filters.Pending(orphans)
+		if s.killed || time.Since(exitedAt) >= limit && !hasFilters || !s.hasProcesses() {
 			return e
 		}
 		poll = time.After(proctree.PollInterval)

@@ -26,6 +26,8 @@ const mpiRemedy = "start the program with mpirun, which uses the job's nodes, or
 
 var errOpenMPI = errors.New("the program uses Open MPI, which needs PMIx, but this srun provides only PMI-1: " + mpiRemedy)
 
+var errRanAlone = errors.New("the program links MPI but has not used PMI-1, so each task has run alone: " + mpiRemedy)
+
 // wantsPMI reports whether --mpi, or else the given value of SLURM_MPI_TYPE, allows PMI. It returns an
 // error for a type that srun does not provide, because each rank would run the whole computation alone.
 func (c CommandLine) wantsPMI(variable string) (bool, error) {
@@ -43,9 +45,10 @@ func (c CommandLine) wantsPMI(variable string) (bool, error) {
 
 // An mpiMonitor serves PMI to the ranks of a step, and detects when they must be stopped.
 type mpiMonitor struct {
-	server   *pmiServer
-	linksMPI bool        // a rank's executable links an MPI library
-	failure  *pmiFailure // the first failure
+	server    *pmiServer
+	linksMPI  bool        // a rank's executable links an MPI library
+	callsInit bool        // a rank's executable imports MPI_Init
+	failure   *pmiFailure // the first failure
 }
 
 // newMPIMonitor returns the monitor for the step's targets, and enables PMI in them. It returns an error
@@ -64,7 +67,9 @@ func newMPIMonitor(name string, targets []step.Target, size int, dir string) (*m
 	}
 	slices.Sort(programs)
 	for _, program := range slices.Compact(programs) {
-		for _, library := range importedLibraries(program, dir) {
+		libraries, symbols := importsOf(program, dir)
+		m.callsInit = m.callsInit || slices.ContainsFunc(symbols, isMPIInit)
+		for _, library := range libraries {
 			if openMPILibrary().MatchString(library) {
 				return nil, errOpenMPI
 			}
@@ -82,19 +87,26 @@ var (
 	openMPILibrary = lazyregexp.New(`^libmpi(\.so\.[2-9]\d|_mpifh|_usempi)`)
 )
 
-// importedLibraries returns the shared libraries that a program links directly, if it can be read.
-func importedLibraries(program, dir string) []string {
+// isMPIInit reports whether a symbol is the C or Fortran name of MPI_Init or MPI_Init_thread.
+func isMPIInit(s elf.ImportedSymbol) bool {
+	name := strings.TrimSuffix(strings.TrimRight(strings.ToLower(s.Name), "_"), "_f08")
+	return name == "mpi_init" || name == "mpi_init_thread"
+}
+
+// importsOf returns the shared libraries and symbols that a program links directly, if it can be read.
+func importsOf(program, dir string) ([]string, []elf.ImportedSymbol) {
 	path, _ := exec.LookPath(program)
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(dir, program)
 	}
 	f, err := elf.Open(path)
 	if err != nil {
-		return nil
+		return nil, nil
 	}
 	defer f.Close()
 	libraries, _ := f.ImportedLibraries()
-	return libraries
+	symbols, _ := f.ImportedSymbols()
+	return libraries, symbols
 }
 
 // openMPIComplaints holds what Open MPI prints if it finds no PMIx server. The messages reveal programs

@@ -1,6 +1,7 @@
 package srun
 
 import (
+	"debug/elf"
 	"os"
 	"slices"
 	"strings"
@@ -46,6 +47,16 @@ func TestMPISteps(t *testing.T) {
 		slices.Sort(lines)
 		if got := strings.Join(lines, ";"); code != tt.code || got != tt.stdout || (err == nil) != (tt.err == "") || err != nil && !strings.Contains(err.Error(), tt.err) {
 			t.Errorf("%s: got %d, %q and %v, want %d, %q and %q\n%s", tt.name, code, got, err, tt.code, tt.stdout, tt.err, &stderr)
+		}
+	}
+}
+
+func TestMPIInitSymbols(t *testing.T) {
+	for name, want := range map[string]bool{
+		"MPI_Init": true, "MPI_Init_thread": true, "mpi_init_": true, "mpi_init_f08_": true, "MPI_Initialized": false,
+	} {
+		if got := isMPIInit(elf.ImportedSymbol{Name: name}); got != want {
+			t.Errorf("isMPIInit(%s) = %v", name, got)
 		}
 	}
 }

@@ -1,9 +1,10 @@
-// Package certexpiry reports the expiry of a process's own TLS certificates, in the log and as
+// Package certexpiry reports the expiry of a process's TLS certificates and CAs, in the log and as
 // metrics. It reads the files each time, so a renewed certificate needs no restart. Paths that are
 // empty, unreadable or without a certificate are ignored.
 package certexpiry
 
 import (
+	"bytes"
 	"context"
 	"crypto/x509"
 	"encoding/pem"
@@ -88,17 +89,40 @@ func distinct(paths []string) []string {
 	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(paths))), func(p string) bool { return p == "" })
 }
 
-// read returns the first certificate of a PEM file, or nil.
+// read returns the certificate whose expiry makes a PEM file unusable, or nil.
 func read(path string) *x509.Certificate {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() { // reading a pipe would block
 		return nil
 	}
 	text, _ := os.ReadFile(path)
+	var certs []*x509.Certificate
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type == "CERTIFICATE" {
-			c, _ := x509.ParseCertificate(block.Bytes)
-			return c
+		if c, err := x509.ParseCertificate(block.Bytes); block.Type == "CERTIFICATE" && err == nil {
+			certs = append(certs, c)
 		}
 	}
-	return nil
+	if len(certs) == 0 {
+		return nil
+	}
+	return limiting(certs)
+}
+
+// limiting returns the certificate of a chain that expires first. For a bundle of CAs, it returns the CA that expires
+// last, because bundles keep CAs that were replaced.
+func limiting(certs []*x509.Certificate) *x509.Certificate {
+	byExpiry := func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }
+	if certs[0].IsCA {
+		return slices.MaxFunc(certs, byExpiry)
+	}
+	chain := []*x509.Certificate{certs[0]}
+	for len(chain) < len(certs) {
+		issuers := slices.DeleteFunc(slices.Clone(certs[1:]), func(c *x509.Certificate) bool {
+			return !bytes.Equal(c.RawSubject, chain[len(chain)-1].RawIssuer)
+		})
+		if len(issuers) == 0 {
+			break
+		}
+		chain = append(chain, slices.MaxFunc(issuers, byExpiry))
+	}
+	return slices.MinFunc(chain, byExpiry)
 }

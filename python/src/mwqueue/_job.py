@@ -15,7 +15,7 @@ from ._codec import encode, wire_bytes
 from ._envelope import FAN_OUT, without_envelope, without_tags
 from ._http import Document
 from ._parent import Parent
-from ._warnings import warn_masked
+from ._warnings import warn, warn_masked
 
 if TYPE_CHECKING:
     from . import _wire
@@ -65,6 +65,8 @@ class Job:
 
     def _tagged_result_of(self, dependency: str) -> Any:
         found = self._dependency(dependency)
+        if gaps := found.get("without_result"):
+            warn(f"the results of {dependency} omit the elements that failed or returned nothing: {gaps}")
         if "elements" in found:
             return [_parse_result(element["result"]) for element in found["elements"]]
         return _parse_result(found.get("result"))

@@ -42,6 +42,7 @@ DependencyResult = TypedDict("DependencyResult", {
     "result": NotRequired['str | dict[str, Any]'],
     "result_masked": NotRequired['bool'],
     "task": 'str',
+    "without_result": NotRequired['int'],
 })
 
 Diagnosis = TypedDict("Diagnosis", {

@@ -15,10 +15,12 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
 )
@@ -150,6 +152,9 @@ func OpenClient(c *cli.Context) (ops.Queue, error) {
 		return nil, err
 	}
 	cfg.QuickClose = true
+	if err := caller.CheckLocalUser(task.CheckOwner); err != nil {
+		console.Notef("warning: %v", err)
+	}
 	client, err := submit.Open(submit.Config{Coordinator: cfg, Owner: caller.From(c.Context).Name, Log: cfg.Log, WaitIfFull: c.Bool(cmdline.WaitIfFull)})
 	if err != nil {
 		return nil, err

@@ -146,6 +146,7 @@ func MasterConfig(c *cli.Context) (master.Config, error) {
 		return cfg, err
 	}
 	cfg.KeyFile, _ = connect.KeyFile(c)
+	cfg.CAFile = cmdline.Global(c, "tls-ca")
 	cfg.CertFile, cfg.APICertFile = cmdline.Global(c, "tls-cert"), c.String("api-cert")
 	cfg.Coordinator, err = connect.Config(c, cfg.Log)
 	return cfg, err

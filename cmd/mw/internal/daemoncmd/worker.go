@@ -194,6 +194,7 @@ func WorkerConfig(c *cli.Context) (worker.Config, error) {
 		return cfg, err
 	}
 	cfg.KeyFile, _ = connect.KeyFile(c)
+	cfg.CAFile = cmdline.Global(c, "tls-ca")
 	cfg.CertFile = cmdline.Global(c, "tls-cert")
 	cfg.Coordinator, err = connect.Config(c, cfg.Log)
 	return cfg, err

@@ -19,6 +19,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/lostfiles"
 	"github.com/mwqueue/mw/internal/sys/dirid"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -221,7 +222,7 @@ func NoteWarning(r submit.Result) {
 
 // noteFiles prints a notice if the task produced output files, or if those files could not be kept.
 func noteFiles(r submit.Result) {
-	if strings.Contains(r.Last.Error, "files not kept") && r.Status == task.StatusDone {
+	if strings.Contains(r.Last.Error, lostfiles.NotKept) && r.Status == task.StatusDone {
 		console.Notef("%s: %s", r.ID, r.Last.Error)
 	}
 	if r.Last.Files > 0 {

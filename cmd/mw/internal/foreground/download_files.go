@@ -1,17 +1,18 @@
 package foreground
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/lostfiles"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
@@ -49,13 +50,13 @@ func SaveFiles(ctx context.Context, files FileSource, dir string, overwrite bool
 	// The listing finds conflicts before anything is written. If it is only incomplete, the download
 	// saves the remaining files and reports the same error.
 	var listing []submit.File
-	err := files(false, func(f submit.File, _ io.Reader) error {
+	listErr := files(false, func(f submit.File, _ io.Reader) error {
 		bar.Expect(f.Size)
 		listing = append(listing, f)
 		return nil
 	})
-	if err != nil && !errors.Is(err, submit.ErrFilesIncomplete) {
-		return err
+	if listErr != nil && !errors.Is(listErr, submit.ErrFilesIncomplete) {
+		return listErr
 	}
 	list := func(each func(submit.File) error) error {
 		for _, f := range listing {
@@ -70,7 +71,7 @@ func SaveFiles(ctx context.Context, files FileSource, dir string, overwrite bool
 			return each(f, &blob.CountingReader{Context: ctx, Reader: content, Count: bar.Add})
 		})
 	}
-	err = output.SaveFiles(dir, overwrite, list, read, func(f submit.File, why error) {
+	err := output.SaveFiles(dir, overwrite, list, read, func(f submit.File, why error) {
 		if why != nil {
 			console.Notef("skipped %s: %v: %s", f.Path, why, f.Link)
 			return
@@ -80,7 +81,7 @@ func SaveFiles(ctx context.Context, files FileSource, dir string, overwrite bool
 	if err == nil || errors.Is(err, submit.ErrFilesIncomplete) {
 		console.Notef("%s written to %s", view.FileCountText(n), dir)
 	}
-	return err
+	return cmp.Or(err, listErr)
 }
 
 // fetch implements --fetch for a finished task or array.
@@ -94,8 +95,8 @@ func (s *Canceller) fetch(ctx context.Context, r submit.Result) error {
 		return SaveFiles(ctx, files, s.FetchDir, true)
 	case r.Last.Files > 0:
 		return SaveFiles(ctx, TaskFiles(ctx, s.Client, r), s.FetchDir, true)
-	case strings.Contains(r.Last.Error, "files not kept"):
-		return fmt.Errorf("--fetch: %s: %s", r.ID, r.Last.Error)
+	case lostfiles.Reason(r.Last) != "":
+		return fmt.Errorf("--fetch: %s: %s", r.ID, lostfiles.Reason(r.Last))
 	case r.Status == task.StatusDone:
 		console.Notef("%s left no files to fetch", r.ID)
 	}

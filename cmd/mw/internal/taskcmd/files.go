@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/lostfiles"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/urfave/cli/v2"
@@ -92,6 +93,9 @@ Examples:
 			if err != nil {
 				return err
 			}
+			if !c.IsSet("attempt") && r.Attempts < t.Attempts {
+				console.Notef("%s: these are the files of attempt %d of %d (%s)", t.ID, r.Attempts, t.Attempts, r.Last.Outcome)
+			}
 			return showFiles(c, foreground.TaskFiles(c.Context, client, r))
 		},
 	}
@@ -150,11 +154,12 @@ func showFiles(c *cli.Context, source foreground.FileSource) error {
 }
 
 // attemptWithFiles returns the attempt with the given number, and fails if that attempt has no
-// output files. For number 0, it returns the last attempt that has output files.
+// output files. For number 0, it selects the last attempt that left files, even if they were not kept.
 func attemptWithFiles(t ops.Details, number int) (submit.Result, error) {
 	r := submit.Result{ID: t.ID, Ended: t.Ended}
 	for _, a := range t.Runs {
-		if a.Number == number || number == 0 && (a.Files > 0 || r.Attempts == 0) {
+		leftFiles := a.Files > 0 || lostfiles.Reason(a.Attempt) != ""
+		if a.Number == number || number == 0 && (leftFiles || r.Attempts == 0) {
 			r.Attempts, r.Last = a.Number, a.Attempt
 		}
 	}
@@ -163,8 +168,8 @@ func attemptWithFiles(t ops.Details, number int) (submit.Result, error) {
 		return r, nil
 	case t.Ended.IsZero():
 		return r, fmt.Errorf("%s has not finished; its files are available once it finishes", t.ID)
-	case strings.Contains(r.Last.Error, "files not kept"):
-		return r, fmt.Errorf("%s: %s", t.ID, r.Last.Error)
+	case lostfiles.Reason(r.Last) != "":
+		return r, fmt.Errorf("%s: %s", t.ID, lostfiles.Reason(r.Last))
 	}
 	return r, fmt.Errorf("%s has no files", t.ID)
 }

@@ -111,7 +111,7 @@ Examples:
 			}
 			// No truncation notice is needed if the user's own --limit cut the list short.
 			asked := c.IsSet("limit") && len(l.Tasks) >= q.Limit
-			if l.More && !asked && cmdline.Global(c, "output") != "id" {
+			if l.More && !asked {
 				console.Notef("%s", truncationNotice(q, l))
 			}
 			return taskListing(l.Tasks, c.Bool("env")).Print(c)

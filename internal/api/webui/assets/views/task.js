@@ -41,7 +41,8 @@ function Result({task}) {
 function Files({task}) {
   const poll = usePoll(task.id, async signal => {
     const files = [];
-    await stream('GET', `tasks/${task.id}/files`, {signal}, file => file.type !== 'file' || files.push({...file, path: textOf(file.path)}) <= maxFiles);
+    await stream('GET', `tasks/${task.id}/files`, {signal}, file => file.type !== 'file' || files.push({...file, path: textOf(file.path)}) <= maxFiles)
+      .catch(error => { if (error.code !== 'files_incomplete') throw error; }); // The page shows the attempt's warning.
     return files;
   }, 0);
   const save = path => download(`tasks/${task.id}/files/` + path.split('/').map(encodeURIComponent).join('/'), {}, path.split('/').pop());
