@@ -30,6 +30,9 @@ func ReadExists(path string) Read { return Read{op: zkconn.Exists, path: path} }
 // ReadChildren returns the batch form of [Session.Children].
 func ReadChildren(path string) Read { return Read{op: zkconn.GetChildren, path: path} }
 
+// ReadSync returns the batch form of [Session.Sync]. It applies to the reads that follow it.
+func ReadSync(path string) Read { return Read{op: zkconn.Sync, path: path} }
+
 // readNewChildren is like ReadChildren, but also reads the data of most children that were created
 // after the given zxid. It is valid only in an await (see [awaiter]).
 func readNewChildren(path string, since int64) Read {
@@ -43,6 +46,8 @@ func (r Read) String() string {
 		verb = "look for"
 	case zkconn.GetChildren, zkconn.GetNewChildren:
 		verb = "list"
+	case zkconn.Sync:
+		verb = "sync"
 	}
 	return verb + " " + r.path
 }
@@ -224,7 +229,7 @@ func (rd *reader) encode(call *zkconn.Call, r Read) {
 // decode converts the server's reply into the read's result.
 func (r Read) decode(a zkconn.Answer, err error) Got {
 	g := Got{Err: err, Zxid: a.Zxid, watch: a.Watch}
-	if err != nil {
+	if err != nil || r.op == zkconn.Sync {
 		return g
 	}
 	var stat zk.Stat

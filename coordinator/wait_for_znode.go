@@ -98,6 +98,34 @@ func (s *Session) AwaitAnyChild(ctx context.Context, path string) error {
 	}
 }
 
+// AwaitFirstChildren is like [Session.AwaitAnyChild], for a znode that had no children at the given Stat. mw's own
+// server sends the children and most of their data without a further round trip. If the result's Exists field is
+// false, the caller must list the children, which also reports any error.
+func (s *Session) AwaitFirstChildren(ctx context.Context, path string, empty Stat) Children {
+	if checkPath(path, false) != nil {
+		return Children{}
+	}
+	p := s.awaits.start(ctx, zkconn.UntilNewList, path, empty.Pzxid, []Read{readNewChildren(path, empty.Pzxid)})
+	if p == nil {
+		_ = s.AwaitAnyChild(ctx, path)
+		return Children{}
+	}
+	select {
+	case <-p.done():
+	case <-ctx.Done():
+	case <-s.life.ctx.Done():
+	}
+	all, _ := p.finish()
+	if all == nil || all[0].Err != nil {
+		return Children{}
+	}
+	list := all[0]
+	if list.Stat.Pzxid <= empty.Pzxid {
+		s.awaits.disable()
+	}
+	return Children{Names: list.Names, Exists: true, Stat: list.Stat, Zxid: list.Zxid, Read: list.created}
+}
+
 // An awaiter waits for znodes to change. It prefers to use an "await", which is a protocol
 // extension of mw's server: the server holds a batch of reads until a condition is true, and then
 // replies. With other servers, the awaiter falls back to watches.

@@ -25,7 +25,8 @@ type Children struct {
 	// field.
 	Zxid int64
 
-	// Read holds the data of new children, by name. Only [Session.FollowChildrenAndRead] sets it.
+	// Read holds the data of new children, by name. Only [Session.FollowChildrenAndRead] and
+	// [Session.AwaitFirstChildren] set it.
 	Read map[string]Got
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/master/keys"
 	"github.com/mwqueue/mw/task"
@@ -75,12 +76,16 @@ func tasksRead(all map[string]coordinator.Got) []board.ReadTask {
 	for name, got := range all {
 		u, ok := board.ParseUnit(name)
 		var a board.Answer
-		if key := parseTask(&got, &a); ok && got.Err == nil && got.Stat.NumChildren == 0 && !keys.Concerns(key) {
+		if key := parseTask(&got, &a); ok && got.Err == nil && got.Stat.NumChildren == 0 && !mayLackKeyNode(key) {
 			read = append(read, board.ReadTask{Unit: u, Answer: a})
 		}
 	}
 	return read
 }
+
+// mayLackKeyNode reports whether the master must check that a new task's idempotency key has a znode, which delays
+// the task by two round trips. Only the API scopes keys, and it creates their znodes together with the tasks.
+func mayLackKeyNode(key string) bool { return keys.Concerns(key) && caller.UnscopedKey(key) == key }
 
 // send blocks until the event loop has received the update or ctx is done. If ctx is done by the
 // time the loop runs the update, the update is dropped, because the watch that produced it has been

@@ -19,6 +19,7 @@ const (
 	Exists      = Op(wire.OpExists)
 	GetData     = Op(wire.OpGetData)
 	GetChildren = Op(wire.OpGetChildren2) // getChildren2, which includes the Stat
+	Sync        = Op(wire.OpSync)         // cannot set a watch
 )
 
 // These constants are the protocol's result codes, converted to the type of Answer.Code.
@@ -105,7 +106,11 @@ func (c *Call) releaseFrames() {
 // Read adds a read of one znode. If watch is true, the reply has an [Answer.Watch].
 func (c *Call) Read(op Op, path string, watch bool) {
 	at := c.begin(wire.Op(op))
-	c.frames = (&wire.PathWatchRequest{Path: path, Watch: watch}).Append(c.frames)
+	if op == Sync {
+		c.frames = (&wire.PathRequest{Path: path}).Append(c.frames)
+	} else {
+		c.frames = (&wire.PathWatchRequest{Path: path, Watch: watch}).Append(c.frames)
+	}
 	c.end(at)
 	if watch {
 		c.requests[len(c.requests)-1] = request{wire.Op(op), path, true}

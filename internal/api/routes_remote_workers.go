@@ -67,6 +67,13 @@ type Heartbeat struct {
 	Lent     int           `json:"lent,omitempty" doc:"The number of slots whose jobs are waiting for other tasks. The worker must be ready to run that many more jobs."`
 	Progress []JobProgress `json:"progress,omitempty" doc:"Replaces the progress of all jobs."`
 	Output   []JobOutput   `json:"output,omitempty" doc:"Replaces the output of all running jobs. The server keeps 64 KiB in total."`
+	Overdue  []OverdueJob  `json:"overdue,omitempty" doc:"The jobs that are still running after their timeouts."`
+}
+
+// An OverdueJob is a running job that has exceeded its timeout.
+type OverdueJob struct {
+	ID   string   `json:"id"` // The job's ID.
+	Took Duration `json:"took" doc:"The run time so far."`
 }
 
 // JobOutput is the latest output of a running job.
@@ -104,6 +111,8 @@ type Fetch struct {
 	Stopping []string    `json:"stopping,omitempty" doc:"The held jobs that an earlier response has listed in stop."`
 	Max      int         `json:"max,omitempty" doc:"The maximum number of new jobs. With 0, the request waits only for cancellations."`
 	Wait     Duration    `json:"wait,omitzero" doc:"How long to wait for a job or a cancellation, at most 50s."`
+
+	ReportsOverdue bool `json:"reports_overdue,omitempty" doc:"The worker's heartbeats list its overdue jobs, so it may prefetch jobs with a timeout."`
 }
 
 // Fetched is the response to a [Fetch].

@@ -47,12 +47,14 @@ func (w *Worker) Fetch(ctx context.Context, in api.Fetch) (out api.Fetched, err 
 	if out.Reported, err = w.Report(ctx, in.Reports); err != nil {
 		return out, err
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	w.reportsOverdue = in.ReportsOverdue
+	waiting, cancel := context.WithTimeout(ctx, time.Duration(in.Wait))
 	defer cancel()
 	changes := changeWatcher{s: w.s, changed: make(chan struct{}, 1)}
 	var overdue <-chan time.Time
-	for timeout, isOverdue := time.After(time.Duration(in.Wait)), false; ; {
-		jobs, err := w.listJobs(ctx)
+	var list coordinator.Children
+	for isOverdue := false; ; {
+		jobs, err := w.listedJobs(ctx, &list)
 		if err == nil {
 			err = w.forgetParked(ctx, jobs)
 		}
@@ -66,6 +68,15 @@ func (w *Worker) Fetch(ctx context.Context, in api.Fetch) (out api.Fetched, err 
 		if out.Jobs = d.jobs; err != nil || len(out.Jobs)+len(out.Stop) > 0 || in.Wait == 0 {
 			return out, err
 		}
+		if len(list.Names) == 0 { // An idle worker must not wait for the rate limit of FollowChildren.
+			list = w.s.AwaitFirstChildren(waiting, task.AssignmentsPath(w.instance), list.Stat)
+			if waiting.Err() != nil {
+				return out, context.Cause(ctx)
+			}
+			isOverdue, overdue = false, nil
+			continue
+		}
+		list = coordinator.Children{}
 		if isOverdue {
 			if err := w.handBackUndelivered(ctx, d.surplus); err != nil {
 				return out, err
@@ -78,15 +89,13 @@ func (w *Worker) Fetch(ctx context.Context, in api.Fetch) (out api.Fetched, err 
 		if len(d.parked) > 0 {
 			recheck = time.After(parkedWait)
 		}
-		changes.watch(ctx, w, jobs)
+		changes.watch(waiting, w, jobs)
 		select {
 		case <-recheck:
 		case <-changes.changed:
 		case <-overdue:
 			isOverdue = true
-		case <-timeout:
-			return out, nil
-		case <-ctx.Done():
+		case <-waiting.Done():
 			return out, context.Cause(ctx)
 		}
 	}
@@ -102,13 +111,6 @@ type changeWatcher struct {
 // watch follows the worker's list of assignments until ctx is done. It also follows the ranges with held
 // elements, because the report of an element does not change the list.
 func (c *changeWatcher) watch(ctx context.Context, w *Worker, jobs []*job) {
-	if len(jobs) == 0 && c.ranges == nil { // An idle worker must not wait for the rate limit of FollowChildren.
-		go func() {
-			_ = c.s.AwaitAnyChild(ctx, task.AssignmentsPath(w.instance)) // The next read reports the error.
-			wakeup.Send(c.changed)
-		}()
-		return
-	}
 	if c.ranges == nil {
 		c.ranges = make(map[task.ID]bool)
 		go notify(c.changed, c.s.FollowChildren(ctx, task.AssignmentsPath(w.instance)))
@@ -265,7 +267,7 @@ func (d *delivery) addRange(ctx context.Context, j *job) (left bool, err error) 
 		if err := d.load(ctx, j); err != nil {
 			return false, err
 		}
-		if left = isBusy && runsSequentially(j); !left {
+		if left = isBusy && d.runsSequentially(j); !left {
 			n := len(d.jobs)
 			if left, err = d.add(ctx, j.element(position), shared); err != nil {
 				return false, err
@@ -287,7 +289,7 @@ func (d *delivery) add(ctx context.Context, j *job, shared **sharedInputs) (left
 			return true, nil
 		}
 		// A job that counts as started must not wait for a slot. Later jobs must not take that slot.
-		if busy := d.busy + len(d.jobs); j.startsOnDelivery() && (busy >= d.registration.Slots || j.assigned.Suspect() && busy > 0) {
+		if busy := d.busy + len(d.jobs); d.startsOnDelivery(j) && (busy >= d.registration.Slots || j.assigned.Suspect() && busy > 0) {
 			d.closed = true
 			return true, nil
 		}
@@ -318,7 +320,7 @@ func (d *delivery) add(ctx context.Context, j *job, shared **sharedInputs) (left
 		d.finished, j.spec.Payload = append(d.finished, r), nil
 		return false, err
 	}
-	if j.startsOnDelivery() {
+	if d.startsOnDelivery(j) {
 		d.starts = append(d.starts, j)
 		d.closed = j.assigned.Suspect()
 	}

@@ -107,8 +107,9 @@ func (j *job) size() int {
 }
 
 // startsOnDelivery reports whether the job counts as started when the worker receives it.
-func (j *job) startsOnDelivery() bool {
-	return j.assigned.Marked() || j.spec.AtMostOnce || j.spec.Timeout > 0
+// Such a job costs a write and cannot be prefetched; compare the timeout cases of BenchmarkRemoteWorker.
+func (w *Worker) startsOnDelivery(j *job) bool {
+	return j.assigned.Marked() || j.spec.AtMostOnce || j.spec.Timeout > 0 && !w.reportsOverdue
 }
 
 func (w *Worker) path(j *job) string {
@@ -118,13 +119,32 @@ func (w *Worker) path(j *job) string {
 	return task.AssignmentPath(w.instance, j.task)
 }
 
+// reportedAssignments returns the names of the reports' assignments. It skips invalid IDs.
+func reportedAssignments(reports []api.JobReport) (names []string) {
+	for _, r := range reports {
+		if id, err := parseJobID(r.ID); err == nil {
+			names = append(names, string(id.task))
+		}
+	}
+	return slices.Compact(names)
+}
+
 // readJobs reads assignments. It returns nil in place of each missing assignment.
 func (w *Worker) readJobs(ctx context.Context, names []string) ([]*job, error) {
-	paths, jobs := make([]string, len(names)), make([]*job, len(names))
-	for i, name := range names {
-		paths[i] = task.AssignmentPath(w.instance, task.ID(name))
+	known, jobs := w.readAhead, make([]*job, len(names))
+	w.readAhead = nil
+	var paths []string
+	for _, name := range names {
+		if _, ok := known[name]; !ok {
+			paths = append(paths, task.AssignmentPath(w.instance, task.ID(name)))
+		}
 	}
-	for i, got := range w.s.GetEach(ctx, paths) {
+	rest := w.s.GetEach(ctx, paths)
+	for i := range names {
+		got, ok := known[names[i]]
+		if !ok {
+			got, rest = rest[0], rest[1:]
+		}
 		if errors.Is(got.Err, coordinator.ErrNoNode) {
 			continue
 		}
@@ -165,11 +185,18 @@ func (w *Worker) readJobsOrMarkers(ctx context.Context, names []string) ([]*job,
 
 // listJobs returns all of the worker's assignments, oldest first.
 func (w *Worker) listJobs(ctx context.Context) ([]*job, error) {
-	names, _, err := w.s.Children(ctx, task.AssignmentsPath(w.instance))
-	if err != nil {
-		return nil, expiredIfMissing(err)
+	return w.listedJobs(ctx, new(coordinator.Children))
+}
+
+// listedJobs is like listJobs, but uses a current list of the assignments. If the list is zero, it reads the list.
+func (w *Worker) listedJobs(ctx context.Context, list *coordinator.Children) (_ []*job, err error) {
+	if !list.Exists {
+		if list.Names, list.Stat, err = w.s.Children(ctx, task.AssignmentsPath(w.instance)); err != nil {
+			return nil, expiredIfMissing(err)
+		}
 	}
-	jobs, err := w.readJobsOrMarkers(ctx, names)
+	w.readAhead = list.Read
+	jobs, err := w.readJobsOrMarkers(ctx, list.Names)
 	if err != nil {
 		return nil, err
 	}

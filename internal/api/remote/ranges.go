@@ -98,7 +98,7 @@ func addToSpans(spans []array.Span, position int, letter array.Letter, again tas
 
 // runsSequentially reports whether a range's elements must be delivered one at a time. The master counts
 // a range as one running element, and can blame only one element of a range for a worker's death.
-func runsSequentially(j *job) bool {
+func (w *Worker) runsSequentially(j *job) bool {
 	a := j.spec.Array
-	return j.startsOnDelivery() || len(j.spec.Needs) > 0 || a != nil && (a.Together > 0 || a.PerWorker > 0 || a.MaxFails > 0)
+	return w.startsOnDelivery(j) || len(j.spec.Needs) > 0 || a != nil && (a.Together > 0 || a.PerWorker > 0 || a.MaxFails > 0)
 }

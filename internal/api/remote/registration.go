@@ -40,6 +40,7 @@ const (
 	maxRegistration   = 64 << 10 // bytes
 	maxInstances      = 10_000
 	maxTokenInstances = 1000
+	maxReadAhead      = 16  // reports whose assignments are read before the caller is verified
 	maxProgress       = 400 // reports per heartbeat; they must fit in one znode
 )
 
@@ -206,10 +207,16 @@ type Worker struct {
 	registration task.Registration
 	tasks        coordinator.Stat // of /tasks
 	storeAccepts bool             // the blob store exists and is within its budget
+
+	reportsOverdue bool // see [api.Fetch]
+
+	// readAhead holds the assignments that arrived with another read, by name. The next readJobs consumes them.
+	readAhead map[string]coordinator.Got
 }
 
-// Open checks that an instance is registered and belongs to the token.
-func (v *Service) Open(ctx context.Context, c Caller, instance string) (*Worker, error) {
+// Open checks that an instance is registered and belongs to the token. If the request has reports, the same round
+// trip reads their assignments.
+func (v *Service) Open(ctx context.Context, c Caller, instance string, reports ...api.JobReport) (*Worker, error) {
 	if name := task.InstanceName(instance); name == instance || task.CheckOwner(name) != nil {
 		return nil, invalidf("%.80q is not an instance name; use the instance from the registration's response", instance)
 	}
@@ -217,17 +224,27 @@ func (v *Service) Open(ctx context.Context, c Caller, instance string) (*Worker,
 	if err != nil {
 		return nil, err
 	}
-	// Another master may have served the previous request. A stale read could deliver a job twice.
-	if err := s.Sync(ctx, task.AssignPath); err != nil {
-		return nil, err
-	}
-	got := s.ReadEach(ctx, []coordinator.Read{
+	reads := []coordinator.Read{
+		// Another master may have served the previous request. A stale read could deliver a job twice.
+		coordinator.ReadSync(task.AssignPath),
 		coordinator.ReadData(lease.Path(instance)), coordinator.ReadData(task.WorkerPath(instance)), coordinator.ReadExists(task.TasksPath),
-	})
-	if err := cmp.Or(got[0].Err, got[1].Err, got[2].Err); err != nil {
+	}
+	names := reportedAssignments(reports[:min(len(reports), maxReadAhead)])
+	for _, name := range names {
+		reads = append(reads, coordinator.ReadData(task.AssignmentPath(instance, task.ID(name))))
+	}
+	got := s.ReadEach(ctx, reads)
+	synced, leased, registered, tasks, assignments := got[0], got[1], got[2], got[3], got[4:]
+	if err := cmp.Or(synced.Err, leased.Err, registered.Err, tasks.Err); err != nil {
 		return nil, expiredIfMissing(err)
 	}
-	w := &Worker{v, c, s, instance, lease.Parse(got[0].Bytes), got[0].Stat.Mtime, task.ParseRegistration(got[1].Bytes), got[2].Stat, false}
+	w := &Worker{
+		Service: v, caller: c, s: s, instance: instance, lease: lease.Parse(leased.Bytes), renewed: leased.Stat.Mtime,
+		registration: task.ParseRegistration(registered.Bytes), tasks: tasks.Stat, readAhead: make(map[string]coordinator.Got),
+	}
+	for i, name := range names {
+		w.readAhead[name] = assignments[i]
+	}
 	if w.lease.Token != c.Token {
 		return nil, fmt.Errorf("%w: another token registered the worker %s", api.ErrForbidden, instance)
 	}
@@ -262,6 +279,9 @@ func (w *Worker) Heartbeat(ctx context.Context, in api.Heartbeat) (out api.Drain
 		return out, expiredIfMissing(err)
 	}
 	if err := w.enforceTimeouts(ctx, results[0].Stat.Mtime); err != nil {
+		return out, err
+	}
+	if err := w.enforceOverdue(ctx, in.Overdue); err != nil {
 		return out, err
 	}
 	data, stat, err := w.s.Get(ctx, task.AssignmentsPath(w.instance))

@@ -5,14 +5,15 @@ import (
 	"context"
 	"time"
 
+	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/task"
 )
 
 // defaultGrace is how long a worker may take to report a timeout, unless the spec sets a grace period.
 const defaultGrace = 10 * time.Second
 
-// enforceTimeouts records a timeout for each job that the worker has failed to stop. The delivery of
-// a job with a timeout is the last write to its assignment. The now parameter is in server time.
+// enforceTimeouts applies enforceTimeout to the jobs that started on delivery, which is the last write to their
+// assignments. The now parameter is in server time.
 func (w *Worker) enforceTimeouts(ctx context.Context, now time.Time) error {
 	jobs, err := w.listJobs(ctx)
 	if err != nil {
@@ -25,17 +26,38 @@ func (w *Worker) enforceTimeouts(ctx context.Context, now time.Time) error {
 		if err := w.load(ctx, j); err != nil {
 			return err
 		}
-		took, limit := now.Sub(j.stat.Mtime), time.Duration(j.spec.Timeout)
-		if limit > 0 && took-limit > cmp.Or(time.Duration(j.spec.Grace), defaultGrace) {
-			r, err := w.conclude(ctx, j, task.Attempt{Outcome: task.OutcomeTimedOut, Error: "the remote worker did not stop the job at its timeout"}, took)
-			if err == nil {
-				_, err = w.commit(ctx, []*report{r})
-			}
-			if err != nil {
-				return err
-			}
+		if err := w.enforceTimeout(ctx, j, now.Sub(j.stat.Mtime)); err != nil {
+			return err
 		}
 		j.spec = task.Spec{} // Keep only one payload in memory.
 	}
 	return nil
+}
+
+// enforceOverdue applies enforceTimeout to the jobs whose run times the worker has sent.
+func (w *Worker) enforceOverdue(ctx context.Context, overdue []api.OverdueJob) error {
+	for _, o := range overdue[:min(len(overdue), maxProgress)] {
+		jobs, err := w.findJobs(ctx, []string{o.ID})
+		if err == nil && jobs[0] != nil {
+			err = w.enforceTimeout(ctx, jobs[0], time.Duration(o.Took))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// enforceTimeout records a timeout if the worker has failed to stop a loaded job within the grace period.
+func (w *Worker) enforceTimeout(ctx context.Context, j *job, took time.Duration) error {
+	limit := time.Duration(j.spec.Timeout)
+	if limit <= 0 || took-limit <= cmp.Or(time.Duration(j.spec.Grace), defaultGrace) {
+		return nil
+	}
+	record := task.Attempt{Outcome: task.OutcomeTimedOut, Error: "the remote worker did not stop the job at its timeout"}
+	r, err := w.conclude(ctx, j, record, took)
+	if err == nil {
+		_, err = w.commit(ctx, []*report{r})
+	}
+	return err
 }

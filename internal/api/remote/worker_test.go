@@ -26,6 +26,7 @@ type fixture struct {
 	s        *coordinator.Session
 	service  *Service
 	instance string
+	dial     dialFunc
 }
 
 var testCaller = Caller{Token: "t1", Reserve: func(int) error { return nil }}
@@ -36,7 +37,7 @@ func withWorker(t *testing.T, test func(f fixture)) {
 		sessions := coordinator.NewClient(coordinator.Config{Servers: []string{"memory:1"}, Dial: server.Dial})
 		defer sessions.Close()
 		s, err := sessions.Session(t.Context())
-		f := fixture{T: t, s: s}
+		f := fixture{T: t, s: s, dial: server.Dial}
 		f.check(err)
 		_, err = s.CampaignAs(t.Context(), task.Term{Master: "m1:1", Knows: []string{lease.Capability}})
 		f.check(err)

@@ -150,6 +150,9 @@ func (c *call) createTasks(ctx context.Context, specs []task.Spec) ([]ops.Ref, e
 		return c.queue.SubmitMany(ctx, specs)
 	}
 	ref, err := c.queue.Submit(ctx, specs[0])
+	if err == nil {
+		c.recent.add(ref, c.caller)
+	}
 	return []ops.Ref{ref}, err
 }
 

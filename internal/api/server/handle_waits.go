@@ -106,6 +106,14 @@ func (c *call) waitTasks(ctx context.Context, in api.Body[api.WaitRequest], send
 	if in.Body.Wait != nil {
 		deadline = time.Now().Add(time.Duration(*in.Body.Wait))
 	}
+	if len(refs) == 1 && !c.mayPark() {
+		if outcome, ok := c.awaitRecent(ctx, refs[0], deadline); ok {
+			return api.Unfinished{Unfinished: w.unfinished}, send(api.Waited{ID: refs[0].ID, Outcome: &outcome})
+		}
+	}
+	if err := c.catchUp(ctx); err != nil {
+		return api.Unfinished{}, err
+	}
 	if len(refs) == 1 && c.mayPark() {
 		if c.wait == nil {
 			c.wait = &waitState{c.queue.Attach(refs[0]), deadline}

@@ -83,6 +83,14 @@ func (l *liveWriter) flushLocked() {
 	_ = http.NewResponseController(l.w).Flush()
 }
 
+// finish is like close, for a handler that is about to return. It does not flush, so a short response takes one write.
+func (l *liveWriter) finish() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.closed, l.unflushed = true, false
+	l.timer.Stop()
+}
+
 // close flushes and stops the timer, and reports whether the header has been sent. The handler can
 // still write afterwards; net/http sends that data when the handler returns.
 func (l *liveWriter) close() (began bool) {

@@ -39,9 +39,13 @@ func (w remoteWorker) fetch(ctx context.Context, in api.Fetch) (out api.Fetched,
 
 // serve runs the handler for each job, until the test ends or the returned function is called.
 func (w remoteWorker) serve(handler func(api.Job) api.JobReport) (stop func()) {
+	return w.serveWith(false, handler)
+}
+
+func (w remoteWorker) serveWith(reportsOverdue bool, handler func(api.Job) api.JobReport) (stop func()) {
 	return background(w.t, func(ctx context.Context) error {
 		for reports := []api.JobReport{}; ; {
-			out, err := w.fetch(ctx, api.Fetch{Reports: reports, Max: 500, Wait: api.Duration(30 * time.Second)})
+			out, err := w.fetch(ctx, api.Fetch{Reports: reports, Max: 500, Wait: api.Duration(30 * time.Second), ReportsOverdue: reportsOverdue})
 			if err != nil {
 				if ctx.Err() == nil {
 					w.t.Error(err)
@@ -264,13 +268,14 @@ func TestLongRemoteLimitsWithoutStore(t *testing.T) {
 
 // BenchmarkRemoteWorker measures no-op jobs on one remote worker with 8 slots, from submit to result.
 func BenchmarkRemoteWorker(b *testing.B) {
-	for _, kind := range []string{"array", "tasks", "timeout", "latency"} {
+	for _, kind := range []string{"array", "tasks", "timeout", "timeout-without-prefetch", "latency"} {
 		b.Run(kind, func(b *testing.B) {
 			f := newFixture(b)
 			f.http = http.DefaultClient
-			f.register(`{"name":"r","handlers":["remote"],"slots":8,"ttl":"1h"}`).serve(func(j api.Job) api.JobReport { return done(j.Payload) })
+			w := f.register(`{"name":"r","handlers":["remote"],"slots":8,"ttl":"1h"}`)
+			w.serveWith(kind != "timeout-without-prefetch", func(j api.Job) api.JobReport { return done(j.Payload) })
 			one, last := `{"handler":"remote","run":1}`, task.ID("")
-			if kind == "timeout" {
+			if strings.HasPrefix(kind, "timeout") {
 				one = `{"handler":"remote","run":1,"timeout":"1m"}`
 			}
 			b.ResetTimer()

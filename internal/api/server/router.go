@@ -115,6 +115,7 @@ func handleStream[In, Item, End any](s *Server, route api.Stream[In, Item, End],
 			}
 			last = api.Frame[Item, End]{Error: c.problem(ctx, err)}
 		}
+		out.finish()
 		_ = out.writeJSON(last) // The client detects a missing last frame.
 		return nil
 	})
@@ -208,7 +209,7 @@ func (c *call) admit(ctx context.Context, route api.Route, in any) error {
 	if err := api.ReadParameters(c.r, in); err != nil {
 		return invalid(err)
 	}
-	if namesExisting(route) {
+	if namesExisting(route) && route.Name != api.WaitTasks.Name { // That handler catches up only if it must.
 		if err := c.catchUp(ctx); err != nil {
 			return err
 		}

@@ -87,6 +87,7 @@ type Server struct {
 	verifier *auth.Verifier
 
 	dashboard     *dashboard.Service
+	recent        recentSubmits
 	remoteWorkers *remote.Service
 
 	mux        *http.ServeMux

@@ -157,6 +157,7 @@ export interface Fetch {
   "held"?: Array<string>;
   "max"?: number;
   "reports"?: Array<JobReport>;
+  "reports_overdue"?: boolean;
   "stopping"?: Array<string>;
   "wait"?: string | number;
 }
@@ -195,6 +196,7 @@ export interface Heartbeat {
   "draining"?: boolean;
   "lent"?: number;
   "output"?: Array<JobOutput>;
+  "overdue"?: Array<OverdueJob>;
   "progress"?: Array<JobProgress>;
 }
 
@@ -323,6 +325,11 @@ export interface Outcome {
 export interface OutputTail {
   "data": string | Record<string, any> | null;
   "offset"?: number;
+}
+
+export interface OverdueJob {
+  "id": string;
+  "took": string | number;
 }
 
 export interface Owners {

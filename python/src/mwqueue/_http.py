@@ -21,6 +21,7 @@ from urllib.parse import SplitResult, urlsplit
 from ._config import Login
 from ._errors import APIError, ConfigError, KeyUsed, NotFound, Unavailable
 from ._fork import PerProcess
+from ._http_heads import RawResponse, request_head
 
 Document = dict[str, Any]
 """A JSON object of the HTTP API."""
@@ -144,18 +145,28 @@ class Response:
     """A successful response whose body has not been read. Use it as a context manager."""
 
     def __init__(
-        self, transport: Transport, master: int, connection: http.client.HTTPConnection, abort: Abort | None
+        self,
+        transport: Transport,
+        master: int,
+        connection: http.client.HTTPConnection,
+        method: str,
+        abort: Abort | None,
     ) -> None:
         self._transport, self._master, self._connection = transport, master, connection
         self._abort, self._pool = abort, transport.pool.get()  # Under gevent, a request can outlive a fork.
-        self.raw = connection.getresponse()
+        self.raw = RawResponse(connection.sock, method=method)
+        try:
+            self.raw.begin()
+        except BaseException:
+            self.raw.close()
+            raise
 
     def __enter__(self) -> Response:
         return self
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         aborted = self._abort and self._abort.attach(None)
-        if error is None and self.raw.isclosed() and not aborted:
+        if error is None and self.raw.isclosed() and not self.raw.will_close and not aborted:
             self._pool.release(self._master, self._connection)
             return
         self.raw.close()
@@ -234,7 +245,6 @@ class Transport:
         self.masters = [_parse_url(url.strip()) for url in login.url.split(",")]
         self.has_responded = False
         self._current = 0
-        self._headers = {"Authorization": f"Bearer {login.token}", "Content-Type": "application/json"}
         self.pool = PerProcess(functools.partial(_Pool, self.masters, login.ca, login.attempt_ca))
         self.pool.get()  # validates the CA certificate
 
@@ -260,6 +270,7 @@ class Transport:
         data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
         master, size = self._current, len(data or b"")
         timeout = timeout.timeout(size) if isinstance(timeout, Backoff) else timeout + size / _MIN_BYTES_PER_SECOND
+        head = request_head(method, self.masters[master], path, self.login.token, size)
         connection, connected = self.pool.get().take(master, min(timeout, _CONNECT_TIMEOUT)), False
         try:
             if connection.sock is None:
@@ -270,8 +281,8 @@ class Transport:
             connection.sock.settimeout(timeout)
             # A master that rejects a large body closes the connection, but its response is readable.
             with contextlib.suppress(BrokenPipeError, ConnectionResetError):
-                self._send(connection, method, f"{self.masters[master].path}/v1{path}", data)
-            response = Response(self, master, connection, abort)
+                _send(connection.sock, head, data or b"")
+            response = Response(self, master, connection, method, abort)
         except BaseException as error:
             aborted = abort and abort.attach(None)
             connection.close()
@@ -287,14 +298,6 @@ class Transport:
             with response:
                 raise _failure(_read_problem(response.raw))
         return response
-
-    def _send(self, connection: http.client.HTTPConnection, method: str, path: str, data: bytes | None) -> None:
-        if data is None or len(data) <= _SEND_BYTES:
-            connection.request(method, path, data, self._headers)
-            return
-        # The timeout applies to each part, so an upload continues for as long as it makes progress.
-        parts = (data[start : start + _SEND_BYTES] for start in range(0, len(data), _SEND_BYTES))
-        connection.request(method, path, parts, {**self._headers, "Content-Length": str(len(data))})
 
     def read(
         self,
@@ -346,6 +349,13 @@ class Transport:
             except Interrupted as error:
                 backoff.pause(error)
             yield {"restart": True}
+
+
+def _send(connection: socket.socket, head: bytes, body: bytes) -> None:
+    # The timeout applies to each part, so an upload continues for as long as it makes progress.
+    connection.sendall(head + body[:_SEND_BYTES])
+    for start in range(_SEND_BYTES, len(body), _SEND_BYTES):
+        connection.sendall(body[start : start + _SEND_BYTES])
 
 
 def _parse_url(text: str) -> SplitResult:

@@ -160,6 +160,7 @@ Fetch = TypedDict("Fetch", {
     "held": NotRequired['list[str]'],
     "max": NotRequired['int'],
     "reports": NotRequired['list[JobReport]'],
+    "reports_overdue": NotRequired['bool'],
     "stopping": NotRequired['list[str]'],
     "wait": NotRequired['str | float'],
 })
@@ -198,6 +199,7 @@ Heartbeat = TypedDict("Heartbeat", {
     "draining": NotRequired['bool'],
     "lent": NotRequired['int'],
     "output": NotRequired['list[JobOutput]'],
+    "overdue": NotRequired['list[OverdueJob]'],
     "progress": NotRequired['list[JobProgress]'],
 })
 
@@ -326,6 +328,11 @@ Outcome = TypedDict("Outcome", {
 OutputTail = TypedDict("OutputTail", {
     "data": 'str | dict[str, Any] | None',
     "offset": NotRequired['int'],
+})
+
+OverdueJob = TypedDict("OverdueJob", {
+    "id": 'str',
+    "took": 'str | float',
 })
 
 Owners = TypedDict("Owners", {

@@ -10,7 +10,7 @@ import queue
 import random
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
 from .._errors import APIError
@@ -134,6 +134,7 @@ class Lease:
         self._in_fetch: list[Document] = []  # the reports in the current fetch
         self._all_finished = asyncio.Event()
         self._draining = self._lingering = False
+        self._reports_overdue = True  # until a 1.1.0 master rejects the fields
         self._deadline: asyncio.TimerHandle | None = None
 
     async def run(self) -> None:
@@ -219,15 +220,19 @@ class Lease:
 
     async def _heartbeats(self, caller: Caller, *others: Caller) -> None:
         sent, lent, with_output, has_substitute = 0.0, 0, True, False
+        with_overdue, overdue = True, list[Document]()
         timeout = self._ttl / 3
         first_timeout = min(timeout, _FAILOVER_TIMEOUT) if len(self._transport.masters) > 1 else timeout
 
         def body() -> Document:
-            nonlocal sent, lent
+            nonlocal sent, lent, overdue
             sent, lent = time.monotonic(), self._pool.lent_slots
             self._has_news.clear()
             progress = list(self._pool.progress.values())[:400]
             fields = {"draining": self._draining, "lent": lent, "progress": progress}
+            overdue = self._pool.overdue() if with_overdue else []
+            if overdue:
+                fields["overdue"] = overdue
             return {**fields, "output": output} if with_output and (output := self._pool.live_output()) else fields
 
         while True:
@@ -240,6 +245,10 @@ class Lease:
                     "POST", self._path + "/heartbeat", body, timeout, first_timeout
                 )
             except APIError as error:
+                if error.status == 400 and overdue:
+                    self._reports_overdue = with_overdue = False
+                    self._has_news.set()
+                    continue
                 if error.status not in (400, 413) or not with_output:
                     raise
                 log.info("output appears only when a task ends, because the master has rejected it: %s", error)
@@ -265,7 +274,12 @@ class Lease:
             held = self._held.difference(report["id"] for report in self._in_fetch)
             room = 0 if self._draining else max(0, self._slots + self._pool.lent_slots + _PREFETCH - len(held))
             fields = {"held": list(held), "stopping": list(self._stopping), "reports": self._in_fetch}
-            return {**fields, "max": room, "wait": 0 if is_busy else _FETCH_WAIT}
+            prefetch = {"reports_overdue": True} if reports_overdue else {}
+            return {**fields, **prefetch, "max": room, "wait": 0 if is_busy else _FETCH_WAIT}
+
+        def fetch() -> Awaitable[_wire.Fetched]:
+            path = self._path + "/fetch"
+            return caller.call("POST", path, body, _FETCH_WAIT + 10, unavailable=lambda: self._defer(self._in_fetch))
 
         while True:
             self._in_fetch = [] if self._draining else self._take_reports(_MAX_FETCH_BYTES)
@@ -273,9 +287,14 @@ class Lease:
             self._lingering = is_busy = bool(self._in_fetch) and not self._reports and self._pool.has_backlog
             if self._reports:
                 self._has_reports.set()
-            fetched: _wire.Fetched = await caller.call(
-                "POST", self._path + "/fetch", body, _FETCH_WAIT + 10, unavailable=lambda: self._defer(self._in_fetch)
-            )
+            reports_overdue = self._reports_overdue
+            try:
+                fetched = await fetch()
+            except APIError as error:
+                if error.status != 400 or not reports_overdue:
+                    raise
+                self._reports_overdue = reports_overdue = False
+                fetched = await fetch()
             for report in self._in_fetch:
                 self._release(report["id"])
             self._in_fetch = []

@@ -122,6 +122,15 @@ class Pool:
         del jobs[_LIVE_OUTPUT_JOBS:]
         return [{"id": job_id, **output.tails(_LIVE_OUTPUT_BYTES // len(jobs))} for job_id, output in jobs]
 
+    def overdue(self) -> list[Document]:
+        """Return the jobs that are still running after their timeouts, for a heartbeat."""
+        now = time.monotonic()
+        return [
+            {"id": job_id, "took": format_duration(now - job.started)}
+            for job_id, job in self._jobs.items()
+            if job.child and 0 < job.fields.get("timeout", 0) < now - job.started
+        ]
+
     async def start(self) -> None:
         """Start the children, and wait until all of them are ready."""
         for _ in range(self._settings.concurrency if self._is_serial else 1):

@@ -1,0 +1,64 @@
+package server
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/task"
+)
+
+// maxRecentWait is how long a wait uses a recent submit. Later, the wait must be able to park.
+const maxRecentWait = 500 * time.Millisecond
+
+// recentSubmits caches the handles of the last tasks that this server has created. A wait that follows its submit
+// then takes one round trip to ZooKeeper instead of six: it needs no sync, and no read of the task's identity or
+// owner. The zero value is ready to use, and it is safe for concurrent use.
+type recentSubmits [256]atomic.Pointer[recentSubmit]
+
+type recentSubmit struct {
+	ref  ops.Ref
+	user string // the task's owner; empty if an admin has submitted the task
+}
+
+func (r *recentSubmits) slot(id task.ID) *atomic.Pointer[recentSubmit] {
+	n, _ := id.Seq()
+	return &r[uint8(n)]
+}
+
+func (r *recentSubmits) add(ref ops.Ref, submitter *auth.Token) {
+	if ref.Joined || ref.Stamp == "" {
+		return
+	}
+	entry := &recentSubmit{ref: ref}
+	if submitter.Role == auth.User {
+		entry.user = submitter.Owner
+	}
+	r.slot(ref.ID).Store(entry)
+}
+
+// awaitRecent waits briefly for a task that this server has just created. The deadline may be zero. If ok is false,
+// the caller must wait in the general way, which also reports any error.
+func (c *call) awaitRecent(ctx context.Context, ref ops.Ref, deadline time.Time) (_ api.Outcome, ok bool) {
+	recent, wait := c.recent.slot(ref.ID).Load(), maxRecentWait
+	if !deadline.IsZero() {
+		wait = min(wait, time.Until(deadline))
+	}
+	if recent == nil || recent.ref.ID != ref.ID || recent.ref.Stamp != ref.Stamp || wait <= 0 {
+		return api.Outcome{}, false
+	}
+	waiting, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	result, err := c.queue.Wait(waiting, recent.ref)
+	if err != nil {
+		return api.Outcome{}, false
+	}
+	if recent.user != "" && c.mayRead(recent.user) {
+		return api.NewOutcome(result), true
+	}
+	outcome, err := c.outcome(ctx, result)
+	return outcome, err == nil
+}

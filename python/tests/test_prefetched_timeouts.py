@@ -1,0 +1,37 @@
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+import tasks
+from support import PATIENCE
+
+import mwqueue as mw
+from mwqueue._worker.lease import Lease, LeaseExpired
+
+
+def test_master_ends_a_job_that_the_worker_cannot_stop(mw_client, mw_worker, queue, tmp_path):
+    worker = mw_worker("tasks", "-q", queue, "-c1", "--grace=3600")
+    request = {"handler": "tasks.block", "run": {"directory": str(tmp_path), "how": "native"}, "queue": queue}
+    submitted = mw_client.request("POST", "/v1/tasks", {**request, "timeout": "0.5s", "grace": "1ms"})
+    assert isinstance(mw_client.attach(submitted["id"]).exception(PATIENCE), mw.TaskTimedOut)
+    worker.process.kill()
+
+
+def test_elements_with_a_timeout(cluster):
+    assert list(tasks.add.options(timeout=PATIENCE).map(range(50))) == list(range(1, 51))
+
+
+@pytest.mark.parametrize(("loop", "field"), [("_fetches", "reports_overdue"), ("_heartbeats", "overdue")])
+def test_fields_are_omitted_for_an_older_master(loop, field):
+    sent = []
+
+    async def call(method, path, body, *timeouts, **callbacks):
+        sent.append(field in body())
+        raise mw.APIError("unknown field", "invalid", 400) if sent == [True] else LeaseExpired
+
+    pool = SimpleNamespace(lent_slots=0, progress={}, live_output=list, overdue=lambda: [{"id": "1", "took": 9}])
+    lease = Lease(SimpleNamespace(masters=["m"]), pool, 1, {"instance": "w", "ttl": 40}, 0)
+    lease.send_heartbeat_soon()
+    with pytest.raises(LeaseExpired):
+        asyncio.run(getattr(lease, loop)(SimpleNamespace(call=call)))
+    assert sent == [True, False]
