@@ -8,14 +8,23 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
+type noReuseKey struct{}
+
+// WithoutReuse returns a handler's context with which every attempt submits new child tasks, instead of getting the
+// children of an earlier attempt. It has no effect on a child with its own [Key].
+func WithoutReuse(ctx context.Context) context.Context {
+	return context.WithValue(ctx, noReuseKey{}, true)
+}
+
 // submitter returns the submitter for new tasks, and its transport. If ctx belongs to a handler, the submitter
 // finds the children of the handler's earlier attempts.
 func (c *Client) submitter(ctx context.Context) (children.Submitter[taskRef], transport) {
 	t := c.transport(ctx)
 	s := children.Submitter[taskRef]{
-		Parent: parent.From(ctx),
-		Joined: func(r taskRef) (task.ID, bool) { return r.ID, r.Joined },
-		Failed: t.hasFailed,
+		Parent:  parent.From(ctx),
+		NoReuse: ctx.Value(noReuseKey{}) != nil,
+		Joined:  func(r taskRef) (task.ID, bool) { return r.ID, r.Joined },
+		Failed:  t.hasFailed,
 	}
 	if _, isDirect := t.(directTransport); isDirect {
 		s.Unverified = func(warning string) { c.coordinator.Log.Warn().Msg(warning) }

@@ -128,3 +128,39 @@ func TestWaitingParentsAreBounded(t *testing.T) {
 		}
 	})
 }
+
+func TestWithoutReuseRunsTheChildInEveryAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		job, child, mux := mw.Define[int, int]("job"), mw.Define[string, int]("child"), mw.NewMux()
+		var q *mwtest.Queue
+		child.Do(mux, func(context.Context, string) error { return nil })
+		job.Do(mux, func(ctx context.Context, _ int) error {
+			for name, ctx := range map[string]context.Context{"reused": ctx, "fresh": mw.WithoutReuse(ctx)} {
+				task, err := child.Submit(ctx, q.Client(), name)
+				if err == nil {
+					_, err = task.Wait(ctx)
+				}
+				if err != nil {
+					return mw.Permanent(err)
+				}
+			}
+			if mw.FromContext(ctx).Attempt == 1 {
+				return mw.Snooze(time.Minute)
+			}
+			return nil
+		})
+		q = mwtest.New(t, mux, withOneSlot)
+		// The second submit arrives while the first task sleeps, so it needs a successor. The third submit joins it.
+		for range 3 {
+			if _, err := job.Submit(t.Context(), q.Client(), 0, mw.Successor("sync")); err != nil {
+				t.Fatal(err)
+			}
+			q.Advance(10 * time.Second)
+		}
+		q.Advance(3 * time.Minute)
+		got := slices.Sorted(slices.Values(mwtest.Submitted(q, child)))
+		if want := []string{"fresh", "fresh", "fresh", "fresh", "reused", "reused"}; !slices.Equal(got, want) {
+			t.Errorf("the children are %q, want %q", got, want)
+		}
+	})
+}

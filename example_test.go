@@ -848,3 +848,21 @@ func ExampleIf() {
 	// clean
 	// <nil>
 }
+
+func ExampleWithoutReuse() {
+	poll := mw.Define[string, string]("poll", mw.Retry(3, mw.Backoff{}))
+	poll.Handle(mw.NewMux(), func(ctx context.Context, name string) (string, error) {
+		child, err := Greet.Submit(mw.WithoutReuse(ctx), client, Greeting{Name: name}) // a new child in every attempt
+		if err != nil {
+			return "", err
+		}
+		return child.Wait(ctx)
+	})
+}
+
+func ExampleKeyFor() {
+	_, err := Greet.Submit(ctx, client, Greeting{Name: "Ada"}, mw.Key("welcome-ada"), mw.KeyFor(24*time.Hour))
+	if err != nil {
+		log.Print(err)
+	}
+}

@@ -80,7 +80,7 @@ func (k *Kind[A, R]) Do(mux *Mux, do func(ctx context.Context, args A) error) {
 // outcome was still unknown.
 //
 // If ctx belongs to a handler and the task has no [Key], a later attempt of that handler gets the same task
-// instead of a duplicate, unless the task has failed.
+// instead of a duplicate, unless the task has failed. See [WithoutReuse].
 func (k *Kind[A, R]) Submit(ctx context.Context, c *Client, args A, options ...Option) (*Task[A, R], error) {
 	spec, err := k.specOf(args, options, settings{})
 	if err != nil {

@@ -86,6 +86,18 @@ func Key(key string) Option {
 	return Spec(func(s *task.Spec) { s.Key, s.Unique, s.Debounce = key, false, nil })
 }
 
+// KeyFor reserves a task's [Key] until d after the task has finished, at any task rate, and then releases it. If the
+// cluster has no room for the reservation, the submit fails.
+func KeyFor(d time.Duration) Option {
+	return Option{func(s *settings) error {
+		if d <= 0 {
+			return errors.New("the KeyFor option needs a positive duration; Unique releases a key immediately")
+		}
+		s.spec.KeyFor = task.Duration(d)
+		return nil
+	}}
+}
+
 // Unique is like [Key], but the key is released when the task finishes. At most one unfinished task
 // has the key at any time. A task has only one key, so the last Key or Unique option wins.
 func Unique(key string) Option {

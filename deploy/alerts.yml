@@ -50,7 +50,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Many tasks are waiting in the {{ $labels.scope }} {{ $labels.name }}. "mw doctor" shows the usage and the limit.
+          summary: Many tasks are waiting or reserved in the scope {{ $labels.scope }} {{ $labels.name }}. "mw doctor" shows the usage and the limit.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#large-backlog
 
       - alert: MwBacklogFull
@@ -58,7 +58,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: Submits are rejected because too many tasks are waiting in the {{ $labels.scope }} {{ $labels.name }}. "mw doctor" shows the limit.
+          summary: Submits are rejected because too many tasks are waiting or reserved in the scope {{ $labels.scope }} {{ $labels.name }}. "mw doctor" shows the limit.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#large-backlog
 
       - alert: MwFailuresRise

@@ -28,6 +28,11 @@ func findFullBacklogs(f *Facts) (found []Finding, known bool) {
 		if !e.IsHigh() {
 			continue
 		}
+		if e.IsReservation() {
+			text := fmt.Sprintf("%s rejects submits at %d bytes, and finished tasks use %d", e.Scope, e.Limit.Bytes, e.Used.Bytes)
+			found = append(found, Finding{About: e.Kind, Text: text, Do: e.ReservationRemedy()})
+			continue
+		}
 		state, flag := "has a large backlog", "--max-waiting"
 		if e.IsFull() {
 			state = "is full and rejects submits"

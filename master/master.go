@@ -176,6 +176,11 @@ type Config struct {
 	// exceed the budget, the oldest move to the history early. Default: 256 MiB.
 	RetainBytes int
 
+	// ReserveBytes is the budget for finished tasks whose [task.Spec].KeyFor has not passed, and separately for the
+	// finished descendants of unfinished tasks. Such tasks keep their znodes in spite of all other limits. At the
+	// budget, clients refuse to submit more of them. Default: 1 GiB.
+	ReserveBytes int
+
 	// History is how long finished tasks stay in the history. A negative value disables the
 	// history, so that finished tasks are deleted instead. Default: 30 days.
 	History time.Duration
@@ -228,6 +233,8 @@ func (c Config) withDefaults() (Config, error) {
 		return Config{}, fmt.Errorf("master: retention is %v, must not be negative", c.Retention)
 	case c.RetainTasks < 0:
 		return Config{}, fmt.Errorf("master: Config.RetainTasks is %d, must not be negative", c.RetainTasks)
+	case c.ReserveBytes < 0:
+		return Config{}, fmt.Errorf("master: Config.ReserveBytes is %d, must not be negative", c.ReserveBytes)
 	case c.RetainBytes < 0:
 		return Config{}, fmt.Errorf("master: Config.RetainBytes is %d, must not be negative", c.RetainBytes)
 	case c.HistoryTasks < 0:
@@ -245,6 +252,7 @@ func (c Config) withDefaults() (Config, error) {
 	c.Listen = cmp.Or(c.Listen, "127.0.0.1:0")
 	c.Retention = cmp.Or(c.Retention, time.Hour)
 	c.RetainTasks = cmp.Or(c.RetainTasks, 10_000)
+	c.ReserveBytes = cmp.Or(c.ReserveBytes, 1<<30)
 	c.RetainBytes = cmp.Or(c.RetainBytes, 256<<20)
 	c.History = cmp.Or(c.History, 30*24*time.Hour)
 	c.HistoryTasks = cmp.Or(c.HistoryTasks, 100_000)

@@ -109,6 +109,10 @@ func (p *backlogPublisher) logChanges(r backlog.Record) {
 	for _, e := range r.Scopes {
 		level, text := hasRoom, ""
 		switch {
+		case e.IsReservation() && e.IsFull():
+			level, text = full, "budget for reserved tasks reached; submits that need it are rejected"
+		case e.IsReservation() && e.IsHigh():
+			level, text = highUsage, "many finished tasks are reserved; submits will be rejected at the budget"
 		case e.IsFull():
 			level, text = full, "limit on waiting tasks reached; submits are rejected"
 		case e.IsHigh():

@@ -28,7 +28,7 @@ func (sub *submission) follow(ctx context.Context, s *coordinator.Session, v sna
 	}
 	if len(series) > 0 {
 		// Only the oldest task can have started, because the other tasks follow it.
-		started, err := hasStarted(ctx, s, series[0])
+		started, err := hasStarted(ctx, s, series[0], d.Replace)
 		switch {
 		case err != nil:
 			return false, v, err
@@ -90,8 +90,8 @@ func revertToUnfinished(ctx context.Context, s *coordinator.Session, holders map
 }
 
 // hasStarted reports whether any part of an unfinished task may have run before this call, and will not run
-// again.
-func hasStarted(ctx context.Context, s *coordinator.Session, t Task) (bool, error) {
+// again. A task between two attempts keeps its children and steps, so it has started unless it is being replaced.
+func hasStarted(ctx context.Context, s *coordinator.Session, t Task, replacing bool) (bool, error) {
 	// Read the assignments before the results, so that a task that finishes in between is noticed.
 	assignments, err := taskstore.AllAssignments(ctx, s)
 	if err != nil {
@@ -107,7 +107,7 @@ func hasStarted(ctx context.Context, s *coordinator.Session, t Task) (bool, erro
 	}
 	parts, err := loadTasks(ctx, s, ids, assignments, withLast)
 	return len(parts) < len(ids) || slices.ContainsFunc(parts, func(p Task) bool {
-		return p.State != StateWaiting && p.State != StateHeld || p.Elements != nil
+		return p.State != StateWaiting && p.State != StateHeld || p.Elements != nil || p.Attempts > 0 && !replacing
 	}), err
 }
 

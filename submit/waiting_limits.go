@@ -18,7 +18,7 @@ var ErrFull = errors.New("submit: too many waiting tasks")
 
 // A FullError reports that a submit would exceed a limit on waiting tasks. It wraps [ErrFull].
 type FullError struct {
-	Scope   string `json:"scope"`           // one of cluster, queue and owner
+	Scope   string `json:"scope"`           // one of cluster, queue, owner, keys and children
 	Name    string `json:"name,omitempty"`  // the name of the queue or owner
 	Bytes   bool   `json:"bytes,omitempty"` // the amounts are bytes instead of tasks
 	Limit   int64  `json:"limit"`           // the limit that was reached
@@ -39,6 +39,8 @@ func (e *FullError) Error() string {
 		unit = "bytes of waiting tasks"
 	}
 	switch {
+	case scope.IsReservation():
+		return fmt.Sprintf("submit: %s is full: finished tasks use %d of %d bytes", scope, e.Waiting, e.Limit)
 	case e.Wanted > e.Limit:
 		return fmt.Sprintf("submit: %s allows %d %s, but this submit alone has %d", scope, e.Limit, unit, e.Wanted)
 	case e.Waiting < e.Limit:
@@ -62,7 +64,10 @@ func backlogTask(spec *task.Spec, specBytes int) backlog.Task {
 	if spec.Array != nil {
 		blocks = len(spec.Array.Values)
 	}
-	return backlog.Task{Queue: spec.QueueName(), Owner: spec.Owner, Bytes: backlog.Size(specBytes, blocks)}
+	return backlog.Task{
+		Queue: spec.QueueName(), Owner: spec.Owner, Bytes: backlog.Size(specBytes, blocks),
+		IsChild: spec.Parent != "", ReservesKey: spec.KeyFor > 0,
+	}
 }
 
 // admit checks the batch against the limits on waiting tasks. It needs no request unless a limit is

@@ -30,7 +30,8 @@ type retention struct {
 	// cleared when the term ends.
 	keptArrays map[Unit]int64
 
-	results keptResults
+	results  keptResults
+	reserved reservedTasks
 }
 
 type endedUnit struct {
@@ -63,7 +64,7 @@ func (rt *retention) reset() {
 		known[e.unit] = true
 	}
 	for u, r := range rt.units.all() {
-		if r.state == ended && !known[u] {
+		if _, isReserved := rt.reserved.tasks[u]; r.state == ended && !known[u] && !isReserved {
 			rt.add(overdue(u))
 		}
 	}
@@ -140,6 +141,7 @@ func (rt *retention) dueMoves() (out []Move) {
 		out = append(out, Move{Kind: TrimHistory})
 	}
 	c.wakeAt(rt.nextTrim)
+	rt.releaseReserved()
 	out = rt.dueResults(out)
 	excess := rt.excess()
 	slack := rt.maxAge / ageSlack // only the first task of a batch must exceed the age limit by this margin
@@ -194,7 +196,8 @@ func (rt *retention) excess() int {
 
 // surplus returns the number of finished tasks that can move to the history, minus the count limit.
 func (rt *retention) surplus() int {
-	return rt.units.count[ended] - rt.deps.pinned - len(rt.keptArrays) - len(rt.results.sizes) - len(rt.early.due) - rt.maxCount
+	kept := rt.deps.pinned + len(rt.keptArrays) + len(rt.results.sizes) + len(rt.reserved.tasks)
+	return rt.units.count[ended] - kept - len(rt.early.due) - rt.maxCount
 }
 
 // busyFor returns how much longer the cluster counts as busy if no further task finishes.
@@ -230,6 +233,8 @@ func (b *Board) retireFailed(m Move, r *record, result Result) {
 	// Unblock any successors that were read while the move was in flight.
 	b.deps.resolve(u, task.Status(r.status.String()), b.enqueue)
 	switch {
+	case result == Kept && m.Reserved:
+		b.retention.reserve(m)
 	case result == Kept && m.KeptBytes > 0:
 		b.retention.results.add(endedUnit{m.Ended.UnixMilli(), u}, m.KeptBytes)
 	case result == Kept:

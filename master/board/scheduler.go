@@ -65,6 +65,9 @@ type Limits struct {
 	// because the history would drop their results.
 	RetainBytes int
 
+	// ReserveBytes is the budget for each kind of reserved task; see Move.Reserved. 0 means no limit.
+	ReserveBytes int
+
 	// MaxWaiting and MaxWaitingBytes are the cluster's limits on waiting tasks. 0 means no limit.
 	MaxWaiting, MaxWaitingBytes int64
 }
@@ -91,6 +94,7 @@ func New(l Limits, now time.Time) *Board {
 	b.unrunnable = unrunnableUnits{classes: &b.classes, maxLost: l.MaxLost}
 	b.retention = retention{clock: c, events: &b.events, units: units, deps: &b.deps, maxAge: l.Retention, maxCount: l.Retain, hasHistory: !l.NoHistory}
 	b.retention.results.maxBytes = l.RetainBytes
+	b.retention.reserved.maxBytes = int64(l.ReserveBytes)
 	b.waiting.cluster.Tasks, b.waiting.cluster.Bytes = l.MaxWaiting, l.MaxWaitingBytes
 	return b
 }

@@ -63,6 +63,11 @@ type Move struct {
 	KeepResultsSince int64
 	KeptBytes        int
 
+	// Reserved is set in a Retire move with the result Kept if no limit applies to the task. The task stays until
+	// ReservedUntil, in Unix seconds on ZooKeeper's clock. If that is 0, it stays until the ancestor in Because ends.
+	ReservedUntil int64
+	Reserved      bool
+
 	// Needed is set in the first move from [Board.Outgoing]. It lists the finished arrays that must keep
 	// their znodes, because their dependents have not finished.
 	Needed map[Unit]bool
@@ -175,7 +180,7 @@ const (
 	WorkerUnfit          // ZooKeeper rejects new children of the target worker's assignment list
 	Outdated             // the move was planned from stale state
 	Refused              // ZooKeeper rejected the move for another reason
-	Kept                 // for Retire: the task keeps its znodes, because it is an array or has a long result
+	Kept                 // for Retire: the task keeps its znodes, because it is an array, has a long result or is reserved
 	Denied               // for Edit: the task's ACL does not let the master write the spec
 )
 

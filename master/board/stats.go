@@ -223,6 +223,9 @@ func (b *Board) Ends(since time.Time) task.Ends {
 	for _, x := range slices.Concat(b.retention.order, b.retention.results.order) {
 		earlier[x.unit] = x.since != 0 && x.since < since.UnixMilli()
 	}
+	for u, t := range b.retention.reserved.tasks {
+		earlier[u] = t.since < since.UnixMilli()
+	}
 	for u, ended := range b.retention.keptArrays {
 		earlier[u] = ended < since.UnixMilli()
 	}

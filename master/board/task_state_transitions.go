@@ -314,6 +314,7 @@ func (b *Board) remove(u Unit, r *record) {
 	b.release(u)
 	delete(b.retention.keptArrays, u)
 	b.retention.results.forget(u)
+	b.retention.reserved.forget(u)
 	b.deps.searchHistory(u)
 }
 
@@ -327,6 +328,7 @@ func (b *Board) release(u Unit) {
 	b.arrayEnded(u)
 	b.releaseManaged(u)
 	b.deps.remove(u, b.retention.add)
+	b.retention.reserved.ancestorEnded(u)
 }
 
 // unrunnableUnits identifies and queues the units that must be ended instead of assigned.

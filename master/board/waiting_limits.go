@@ -28,6 +28,7 @@ type usageSummary struct {
 	unread   int
 	bytes    int64
 	added    uint32
+	reserved reservedUsage
 	settings int64 // the sum of the zxids of the queues and owners with limits
 }
 
@@ -57,8 +58,9 @@ func (b *Board) DueBacklog() (record limits.Record, ok bool) {
 	}
 	now := usageSummary{added: 1, settings: w.settings} // differs from the zero summary, so that each term reports a record
 	upperBound := limits.Entry{Limit: w.cluster, Used: limits.Usage{Tasks: int64(t.n), Bytes: t.bytes}}
-	needsScan := now.settings != 0 || upperBound.IsWithinReach()
+	needsScan := now.settings != 0 || upperBound.IsWithinReach() || b.retention.reserved.isHigh()
 	if needsScan {
+		now.reserved = b.retention.reserved.used
 		now.count, now.unread, now.bytes, now.added = t.count, b.classes.all[unread].pending, t.bytes, t.added
 	}
 	switch {
@@ -117,6 +119,11 @@ func (b *Board) Backlog() limits.Record {
 	record.Scopes = append(record.Scopes, b.owners.waitingScopes(used)...)
 	for i, e := range record.Scopes {
 		record.Scopes[i].Used = used[e.Scope]
+	}
+	for _, e := range b.retention.reserved.scopes() {
+		if e.Used.Tasks > 0 {
+			record.Scopes = append(record.Scopes, e)
+		}
 	}
 	slices.SortFunc(record.Scopes, func(x, y limits.Entry) int { return cmp.Or(cmp.Compare(x.Kind, y.Kind), cmp.Compare(x.Name, y.Name)) })
 	return record

@@ -95,6 +95,7 @@ func (h *History) CarryOut(ctx context.Context, moves []board.Move) (out []board
 		return h.remove(ctx, moves[:last], moves[last])
 	}
 	tasks, out := h.readFinished(ctx, moves)
+	tasks, out = h.keepReserved(ctx, tasks, out)
 	tasks, early, err := h.retireEarly(ctx, tasks)
 	if out = append(early, out...); err != nil {
 		return out, err

@@ -23,6 +23,7 @@ type finished struct {
 	attempt    []byte   // the data of the last attempt's znode
 	children   []string // names of the children to delete, with the status last
 	key        keys.Task
+	lineage    lineage
 	charges    []charge
 	isArray    bool
 	hasKeyNode bool    // see [task.HasKeyNode]
@@ -130,7 +131,7 @@ func (h *History) readTask(ctx context.Context, f *finished, spec, attempt coord
 	}
 	parsed, _ := task.ParseSpec(data) // an unparsable spec has no key
 	f.key, f.isArray = keys.Task{ID: id, Key: parsed.Key, Data: data, Stat: stat}, parsed.Array != nil
-	f.hasKeyNode = task.HasKeyNode(parsed.Key)
+	f.hasKeyNode, f.lineage = task.HasKeyNode(parsed.Key), lineageOf(&parsed)
 	if f.workflow = parsed.StepOf; parsed.Workflow != nil {
 		f.workflow = id
 	}

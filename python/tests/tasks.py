@@ -231,3 +231,13 @@ def submit_children(log: Path) -> None:
         print(add.options(hold=True).submit(1).id, *(child.id for child in finishing), file=file)
     if mw.current_job().attempt < 3:
         raise Rejected
+
+
+@mw.task(retries=1, backoff="1ms")
+def submit_fresh_child(log: str) -> None:
+    with mw.without_reuse():
+        fresh = mw.default_client().command("true")
+    with open(log, "a") as file:
+        print(fresh.id, mw.default_client().command("true").id, file=file)
+    if mw.current_job().attempt == 1:
+        raise mw.Retry

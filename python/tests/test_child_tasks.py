@@ -29,3 +29,9 @@ def test_retried_parent_reuses_its_children(cluster, tmp_path):
     # Only the last child is replaced: it has failed, and is not at-most-once.
     assert [len(set(ids)) for ids in zip(*attempts, strict=True)] == [1, 1, 1, 1, 1, 1, 3]
     assert cluster.attach(attempts[0][0]).cancel()
+
+
+def test_without_reuse_submits_in_every_attempt(cluster, tmp_path):
+    tasks.submit_fresh_child.submit(str(tmp_path / "log")).result(PATIENCE)
+    attempts = [line.split() for line in (tmp_path / "log").read_text().splitlines()]
+    assert [len(set(ids)) for ids in zip(*attempts, strict=True)] == [2, 1]

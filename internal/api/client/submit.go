@@ -21,6 +21,15 @@ import (
 // UUID scans all tasks.
 func newKey() string { return "api-" + uuid.NewString() }
 
+// requestKey is like newKey, but returns "" if the spec has an expiring key. Such a request is not repeated, so it
+// must not use up the owner's receipts.
+func requestKey(spec task.Spec) string {
+	if spec.Key != "" && keyExpires(spec) {
+		return ""
+	}
+	return newKey()
+}
+
 // interruptGrace is how long a submit continues after its context is done, to learn its outcome.
 const interruptGrace = 5 * time.Second
 
@@ -232,7 +241,7 @@ func (c *Client) SubmitArray(ctx context.Context, spec task.Spec, values submit.
 	if err := spec.Validate(); err != nil {
 		return ops.Selection{}, err
 	}
-	in := api.Submission[api.ArraySpec]{Key: newKey(), Body: api.NewArraySpec(spec, values)}
+	in := api.Submission[api.ArraySpec]{Key: requestKey(spec), Body: api.NewArraySpec(spec, values)}
 	var out api.Selection
 	refs, err := c.submit(ctx, cmp.Or(spec.Key, in.Key), keyExpires(spec), func(ctx context.Context, base string) (_ []ops.Ref, err error) {
 		if out, err = callOnce(ctx, c, base, api.SubmitArraySpec, in); err != nil {

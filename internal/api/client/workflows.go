@@ -21,7 +21,7 @@ func (c *Client) SubmitWorkflow(ctx context.Context, spec task.Spec) (ops.Workfl
 	if spec.Workflow != nil {
 		plan = spec.Workflow.Plan
 	}
-	in := api.Submission[task.Spec]{Key: newKey(), Body: spec}
+	in := api.Submission[task.Spec]{Key: requestKey(spec), Body: spec}
 	expires := keyExpires(spec) || slices.ContainsFunc(plan, func(s task.Step) bool { return keyExpires(s.Spec) })
 	refs, err := c.awaitOutcome(c.submit(ctx, cmp.Or(spec.Key, in.Key), expires, func(ctx context.Context, base string) ([]ops.Ref, error) {
 		out, err := callOnce(ctx, c, base, api.SubmitWorkflowSpec, in)

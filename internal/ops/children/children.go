@@ -27,6 +27,9 @@ const concurrentSubmits = 32
 type Submitter[R any] struct {
 	Parent parent.Parent // If nil, the methods only call the submit function.
 
+	// NoReuse makes every attempt create new children. They still name their parent.
+	NoReuse bool
+
 	// Joined returns the task to which a submit's result refers, and whether it existed before.
 	Joined func(R) (task.ID, bool)
 
@@ -90,7 +93,7 @@ func (c Submitter[R]) SubmitMany(ctx context.Context, specs []task.Spec, createA
 // adopt returns copies of the specs that name their parent. If no spec has a key, each gets a key.
 func (c Submitter[R]) adopt(specs []task.Spec, e submit.Elements) (adopted []task.Spec, first bool, err error) {
 	var digests []string
-	if !slices.ContainsFunc(specs, func(s task.Spec) bool { return s.Key != "" }) {
+	if !c.NoReuse && !slices.ContainsFunc(specs, func(s task.Spec) bool { return s.Key != "" }) {
 		elements := sha256.New()
 		for _, block := range e.Values {
 			fmt.Fprintf(elements, "%d:%s", len(block), block)
@@ -117,7 +120,7 @@ func (c Submitter[R]) adopt(specs []task.Spec, e submit.Elements) (adopted []tas
 			adopted[i].Key = a.Keys[i]
 		}
 	}
-	return adopted, a.First, nil
+	return adopted, a.First || c.NoReuse, nil
 }
 
 // findOrCreate follows a child's series of keys until a key is unused, or matches a child that has not failed.

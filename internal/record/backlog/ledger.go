@@ -103,8 +103,15 @@ func usageByScope(tasks []Task) map[Scope]Usage {
 }
 
 func addUsage(usage map[Scope]Usage, t Task) {
+	add := func(scope Scope) { usage[scope] = usage[scope].Plus(Usage{1, t.Bytes}) }
 	for _, scope := range ScopesOf(t) {
-		usage[scope] = usage[scope].Plus(Usage{1, t.Bytes})
+		add(scope)
+	}
+	if t.IsChild {
+		add(Scope{Kind: KindChildren})
+	}
+	if t.ReservesKey {
+		add(Scope{Kind: KindKeys})
 	}
 }
 

@@ -38,12 +38,33 @@ const (
 	KindCluster = "cluster"
 	KindQueue   = "queue"
 	KindOwner   = "owner"
+
+	// These scopes count finished tasks that the master must not evict.
+	KindChildren = "children" // the descendants of unfinished tasks
+	KindKeys     = "keys"     // tasks whose idempotency keys have a requested lifetime
 )
+
+// IsReservation reports whether the scope counts finished tasks instead of waiting tasks.
+func (s Scope) IsReservation() bool { return s.Kind == KindChildren || s.Kind == KindKeys }
+
+// ReservationRemedy returns advice for a full scope of finished tasks.
+func (s Scope) ReservationRemedy() string {
+	const raise = `, or raise the budget with "mw master --reserve-bytes"`
+	if s.Kind == KindKeys {
+		return "wait until keys expire, use a shorter --key-for" + raise
+	}
+	return "finish or cancel the parents, delete finished children with mw rm" + raise
+}
 
 // String returns the scope as a noun phrase, such as "queue nightly".
 func (s Scope) String() string {
-	if s.Kind == KindCluster {
+	switch s.Kind {
+	case KindCluster:
 		return "the cluster"
+	case KindChildren:
+		return "the budget for children of unfinished tasks"
+	case KindKeys:
+		return "the budget for reserved idempotency keys"
 	}
 	return s.Kind + " " + s.Name
 }
@@ -53,9 +74,11 @@ type Task struct {
 	Queue string
 	Owner string
 	Bytes int64 // see [Size]
+
+	IsChild, ReservesKey bool // the task needs room in [KindChildren] or [KindKeys]
 }
 
-// ScopesOf returns the scopes that a task counts against.
+// ScopesOf returns the scopes that a task counts against while it waits.
 func ScopesOf(t Task) [3]Scope {
 	return [...]Scope{{Kind: KindCluster}, {KindQueue, t.Queue}, {KindOwner, t.Owner}}
 }

@@ -27,9 +27,8 @@ import (
 const Root = task.GroupsPath + "/.receipts"
 
 const (
-	// Lifetime is how long a receipt is kept. In a full bucket, it is kept for minLifetime.
-	Lifetime    = 24 * time.Hour
-	minLifetime = time.Hour
+	// Lifetime is how long a receipt is kept. A full bucket refuses new requests.
+	Lifetime = 24 * time.Hour
 
 	maxPerBucket = 1000
 	deleteBatch  = 250       // a full bucket does not fit into one transaction
@@ -41,7 +40,7 @@ const (
 var (
 	ErrOtherRequest = errors.New("it was sent with a different request")
 	ErrUnresolved   = errors.New("an earlier request with this idempotency key may have taken effect")
-	ErrFull         = errors.New("too many requests had idempotency keys in the last hour")
+	ErrFull         = errors.New("too many requests had idempotency keys in the last 24 hours")
 )
 
 // A Store keeps receipts in ZooKeeper.
@@ -176,7 +175,7 @@ func makeRoom(ctx context.Context, s *coordinator.Session, bucket string) error 
 		return err
 	}
 	if exists {
-		kept, err := expire(ctx, s, bucket, minLifetime)
+		kept, err := expire(ctx, s, bucket, Lifetime)
 		if err == nil && kept >= maxPerBucket {
 			return ErrFull
 		}

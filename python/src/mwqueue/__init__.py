@@ -39,6 +39,7 @@ from ._handle import Handle, Progress, Status, as_completed, gather
 from ._inline import inline
 from ._job import Job, current_job, middleware, progress
 from ._options import CommandOptions, FailureHook, Options
+from ._parent import without_reuse
 from ._schedules import Schedule, Schedules
 from ._submit_hooks import PendingSubmit, before_submit
 from ._task import AsyncTask, Call, Task, submit_all, task
@@ -98,4 +99,5 @@ __all__ = [
     "set_default_client",
     "submit_all",
     "task",
+    "without_reuse",
 ]

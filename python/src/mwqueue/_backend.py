@@ -15,7 +15,7 @@ from ._errors import APIError, KeyUsed, NotFound, ResultError
 from ._fork import PerProcess
 from ._http import Document, Transport
 from ._key_conflicts import resubmit
-from ._parent import Parent, current_parent, lending, with_child_priority
+from ._parent import Parent, current_parent, lending, reuses_children, with_child_priority
 from ._submit_hooks import run_hooks
 from ._submitter import Submission, Submitter
 from ._watcher import Watcher
@@ -75,8 +75,8 @@ class HTTPBackend:
         adopted = parent.adopt(request) if parent else request
         if "key" in request or "unique" in request:
             return adopted
-        if not parent:
-            return {**request, "key": "py-" + os.urandom(12).hex()}
+        if not parent or not reuses_children.get():
+            return {**adopted, "key": "py-" + os.urandom(12).hex()}
         key, exists = self._child_key(parent, adopted)
         if parent.is_retry and (old := without_envelopes(request)) != adopted:
             # An earlier attempt may have run with mwqueue 1.1.

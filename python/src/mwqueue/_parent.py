@@ -68,7 +68,18 @@ def with_child_priority(request: Document) -> Document:
 
 
 running_parent: ContextVar[Parent | None] = ContextVar("mwqueue.parent", default=None)
+reuses_children = ContextVar("mwqueue.reuse", default=True)
 _process_parent: Parent | None = None
+
+
+@contextlib.contextmanager
+def without_reuse() -> Iterator[None]:
+    """Make the block submit new child tasks in every attempt, instead of reusing an earlier attempt's children."""
+    token = reuses_children.set(False)
+    try:
+        yield
+    finally:
+        reuses_children.reset(token)
 
 
 def set_process_parent(parent: Parent | None) -> None:

@@ -34,6 +34,9 @@ func SizeFlag(c *cli.Context, name string) (int64, error) {
 
 // fullHint returns the remedies for a submit that exceeds a limit on waiting tasks.
 func fullHint(e *submit.FullError) string {
+	if scope := (backlog.Scope{Kind: e.Scope}); scope.IsReservation() {
+		return scope.ReservationRemedy()
+	}
 	command := "mw master --max-waiting"
 	if e.Scope != backlog.KindCluster {
 		command = "mw " + e.Scope + " set " + e.Name + " --max-waiting"

@@ -39,8 +39,9 @@ func (q parentQueue) Close() error { return errors.Join(q.parent.Close(), q.Queu
 // childrenOf returns the submitter for one type of result. The refOf function extracts the result's task.
 func childrenOf[R any](q parentQueue, refOf func(R) ops.Ref) children.Submitter[R] {
 	return children.Submitter[R]{
-		Parent: q.parent,
-		Joined: func(r R) (task.ID, bool) { return refOf(r).ID, refOf(r).Joined },
+		Parent:  q.parent,
+		NoReuse: os.Getenv("MW_NO_REUSE") != "",
+		Joined:  func(r R) (task.ID, bool) { return refOf(r).ID, refOf(r).Joined },
 		Failed: func(ctx context.Context, id task.ID) (bool, error) {
 			o, err := q.Outcome(ctx, id)
 			return o.Failed(), err
@@ -51,7 +52,7 @@ func childrenOf[R any](q parentQueue, refOf func(R) ops.Ref) children.Submitter[
 			}
 		},
 		Reused: func(id task.ID) {
-			console.Notef("reusing %s, which an earlier attempt of this task submitted; to run the command again, set MW_NO_PARENT=1", id)
+			console.Notef("reusing %s, which an earlier attempt of this task submitted; to run the command again, set MW_NO_REUSE=1", id)
 		},
 	}
 }

@@ -50,6 +50,7 @@ Examples:
 			&cli.DurationFlag{Name: "retention", Value: time.Hour, Usage: "move finished tasks to the history after `D`"},
 			&cli.IntFlag{Name: "retain-tasks", Value: 10_000, Usage: "move the oldest finished tasks to the history early if there are more than `N`"},
 			&cli.IntFlag{Name: "retain-bytes", Value: 256 << 20, Usage: "exempt up to `N` bytes of tasks with results over 1 KiB from --retain-tasks; servers keep them in memory"},
+			&cli.IntFlag{Name: "reserve-bytes", Value: 1 << 30, Usage: "reject submits with --key-for while `N` bytes of finished tasks are kept for their keys; child tasks have an equal budget"},
 			&cli.DurationFlag{Name: "history", Value: 30 * 24 * time.Hour, Usage: "keep tasks in the history for `D`; 0 disables the history", DefaultText: "30d"},
 			&cli.IntFlag{Name: "history-tasks", Value: 100_000, Usage: "keep at most `N` tasks in the history"},
 			&cli.IntFlag{Name: "history-bytes", Value: 64 << 20, Usage: "limit the history to `N` bytes; servers keep it in memory"},
@@ -100,13 +101,14 @@ Examples:
 
 func MasterConfig(c *cli.Context) (master.Config, error) {
 	cfg := master.Config{
-		Listen:      c.String("listen"),
-		Version:     cmdline.Version(c),
-		Retention:   c.Duration("retention"),
-		RetainTasks: c.Int("retain-tasks"),
-		RetainBytes: c.Int("retain-bytes"),
-		MaxLost:     c.Int("max-lost"),
-		MaxWaiting:  int64(c.Int("max-waiting")),
+		Listen:       c.String("listen"),
+		Version:      cmdline.Version(c),
+		Retention:    c.Duration("retention"),
+		RetainTasks:  c.Int("retain-tasks"),
+		RetainBytes:  c.Int("retain-bytes"),
+		ReserveBytes: c.Int("reserve-bytes"),
+		MaxLost:      c.Int("max-lost"),
+		MaxWaiting:   int64(c.Int("max-waiting")),
 
 		History:      c.Duration("history"),
 		HistoryTasks: c.Int("history-tasks"),
@@ -118,7 +120,7 @@ func MasterConfig(c *cli.Context) (master.Config, error) {
 	if err := daemon.CheckListen(c, cfg.Listen, "anyone who connects can see the master's status"); err != nil {
 		return cfg, err
 	}
-	for _, name := range []string{"retain-tasks", "retain-bytes", "history-tasks", "history-bytes", "max-lost", "max-waiting"} {
+	for _, name := range []string{"retain-tasks", "retain-bytes", "reserve-bytes", "history-tasks", "history-bytes", "max-lost", "max-waiting"} {
 		if n := c.Int(name); n < 1 {
 			return cfg, cmdline.Usagef(c, "--%s is %d, must be at least 1", name, n)
 		}

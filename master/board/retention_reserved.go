@@ -1,0 +1,125 @@
+package board
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	limits "github.com/mwqueue/mw/internal/record/backlog"
+	"github.com/mwqueue/mw/task"
+)
+
+// reservedTasks tracks the finished tasks that exceed the retention limits, but keep their znodes because a
+// guarantee depends on them. They are never evicted: at the byte budget, clients refuse to submit more of them.
+//
+// The history decides which tasks are reserved whenever it executes a Retire move. A task that is released too
+// early, or that a new master has not seen, is therefore only reserved again.
+type reservedTasks struct {
+	maxBytes int64 // per scope; see Limits.ReserveBytes
+	used     reservedUsage
+	tasks    map[Unit]reservedTask
+
+	// The entries of these lists may be stale.
+	byAncestor map[task.Seq][]Unit
+	byExpiry   map[int64][]Unit // by Unix seconds on ZooKeeper's clock
+	expiries   []int64          // the sorted keys of byExpiry
+	released   []Unit
+
+	nextRelease time.Time
+}
+
+type reservedUsage struct{ children, keys limits.Usage }
+
+type reservedTask struct {
+	since   int64 // see endedUnit
+	bytes   int32
+	isChild bool
+}
+
+// releaseEvery paces the releases, because each release sorts the finished tasks.
+const releaseEvery = time.Second
+
+// reserve records the result of a Retire move whose task is reserved.
+func (rt *retention) reserve(m Move) {
+	s := &rt.reserved
+	if s.tasks == nil {
+		s.tasks, s.byAncestor, s.byExpiry = map[Unit]reservedTask{}, map[task.Seq][]Unit{}, map[int64][]Unit{}
+	}
+	s.forget(m.Unit)
+	t := reservedTask{since: m.Ended.UnixMilli(), bytes: int32(min(m.KeptBytes, 1<<30)), isChild: m.ReservedUntil == 0}
+	s.tasks[m.Unit] = t
+	s.count(t, 1)
+	switch ancestor := rt.units.get(m.Because); {
+	case !t.isChild:
+		if at, found := slices.BinarySearch(s.expiries, m.ReservedUntil); !found {
+			s.expiries = slices.Insert(s.expiries, at, m.ReservedUntil)
+		}
+		s.byExpiry[m.ReservedUntil] = append(s.byExpiry[m.ReservedUntil], m.Unit)
+	case ancestor == nil || ancestor.isFinal(): // it ended while the move was in flight
+		s.released = append(s.released, m.Unit)
+	default:
+		s.byAncestor[m.Because.Task] = append(s.byAncestor[m.Because.Task], m.Unit)
+	}
+}
+
+func (s *reservedTasks) count(t reservedTask, sign int64) {
+	used := &s.used.keys
+	if t.isChild {
+		used = &s.used.children
+	}
+	*used = used.Plus(limits.Usage{Tasks: sign, Bytes: sign * int64(t.bytes)})
+}
+
+func (s *reservedTasks) forget(u Unit) {
+	if t, ok := s.tasks[u]; ok {
+		s.count(t, -1)
+		delete(s.tasks, u)
+	}
+}
+
+// ancestorEnded releases the descendants of a task that has finished or was removed.
+func (s *reservedTasks) ancestorEnded(u Unit) {
+	s.released = append(s.released, s.byAncestor[u.Task]...)
+	delete(s.byAncestor, u.Task)
+}
+
+// releaseReserved returns the tasks whose reservations have ended to ordinary retention.
+func (rt *retention) releaseReserved() {
+	c, s := rt.clock, &rt.reserved
+	for len(s.expiries) > 0 {
+		if rest := time.Unix(s.expiries[0], 0).Sub(c.serviceNow()); rest > 0 {
+			c.wakeAt(c.now.Add(min(rest, trimEvery)))
+			break
+		}
+		at := shift(&s.expiries)
+		s.released = append(s.released, s.byExpiry[at]...)
+		delete(s.byExpiry, at)
+	}
+	if len(s.released) == 0 || c.waitUntil(s.nextRelease) {
+		return
+	}
+	for _, u := range s.released {
+		if t, ok := s.tasks[u]; ok {
+			rt.order = append(rt.order, endedUnit{t.since, u})
+			s.forget(u)
+		}
+	}
+	slices.SortStableFunc(rt.order, func(x, y endedUnit) int { return cmp.Compare(x.since, y.since) })
+	s.released, s.nextRelease = nil, c.now.Add(releaseEvery)
+	c.wakeAt(c.now) // the next round publishes the lower usage
+}
+
+// scopes returns the usage and the limit of both kinds of reservation.
+func (s *reservedTasks) scopes() [2]limits.Entry {
+	limit := limits.Usage{Bytes: s.maxBytes}
+	return [...]limits.Entry{
+		{Scope: limits.Scope{Kind: limits.KindChildren}, Limit: limit, Used: s.used.children},
+		{Scope: limits.Scope{Kind: limits.KindKeys}, Limit: limit, Used: s.used.keys},
+	}
+}
+
+// isHigh reports whether clients need the usage of either kind.
+func (s *reservedTasks) isHigh() bool {
+	scopes := s.scopes()
+	return scopes[0].IsHigh() || scopes[1].IsHigh()
+}
