@@ -61,6 +61,10 @@ type Attempt struct {
 	Again   Duration `json:"again,omitzero"`
 	Charged int      `json:"charged,omitempty"`
 
+	// Awaits is set if the attempt has suspended a durable function. It is the journal entry that the task
+	// waits for, such as "sleep:NAME#1" or "receive:TOPIC#1". The outcome is then failed, with exit code 75.
+	Awaits string `json:"awaits,omitempty"`
+
 	// Permanent is true if the handler returned an error that must not be retried.
 	Permanent bool `json:"permanent,omitempty"`
 
@@ -119,6 +123,8 @@ func ParseAttempt(data []byte) Attempt {
 func (a Attempt) How() string {
 	ended := strings.ReplaceAll(string(a.Outcome), "_", " ")
 	switch {
+	case a.Awaits != "":
+		return "suspended"
 	case a.Declined:
 		return "declined"
 	case a.Signal != "":
@@ -198,6 +204,7 @@ func (a *Attempt) appendTo(b []byte) []byte {
 		o.raw("again", encodeJSON(a.Again))
 	}
 	o.number("charged", int64(a.Charged))
+	o.text("awaits", a.Awaits)
 	o.flag("permanent", a.Permanent)
 	o.flag("declined", a.Declined)
 	o.number("deaths", int64(a.Deaths))

@@ -26,6 +26,7 @@ func Words() []string {
 var otherCapabilities = [...]string{
 	WordDrain, WordSchedule, WordAfterRetries, ControlEdit, bulk.Capability, backlog.Capability,
 	payloadlist.Capability, cronsyntax.Capability, owners.Capability, owners.PolicyCapability, lease.Capability,
+	"messages", // see package journal
 }
 
 const (

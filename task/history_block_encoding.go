@@ -121,6 +121,7 @@ func (f *Finished) shortenSpec(limit int) {
 		HookOf: ID(firstBytes(string(s.HookOf), maxFinishedText)), Owner: firstBytes(s.Owner, maxOwner),
 		Control: firstBytes(s.Control, maxFinishedText), Task: ID(firstBytes(string(s.Task), maxFinishedText)),
 		RetryRoot: ID(firstBytes(string(s.RetryRoot), maxFinishedText)), RetryPartial: s.RetryPartial, RetryRemaining: s.RetryRemaining,
+		Journal:  ID(firstBytes(string(s.Journal), maxFinishedText)),
 		Workflow: s.Workflow.summary(), StepOf: ID(firstBytes(string(s.StepOf), maxFinishedText)), Step: firstBytes(s.Step, maxFinishedText),
 		Schedule: firstBytes(s.Schedule, maxFinishedText), ScheduledAt: s.ScheduledAt, Labels: s.validLabels(),
 		AllowFailure: s.AllowFailure,

@@ -129,6 +129,9 @@ func (s Spec) Conclude(a Attempt, number, charged int, random float64) (Attempt,
 	case OutcomeExpired:
 		return a, StatusExpired
 	case OutcomeFailed, OutcomeTimedOut:
+		if a.Awaits != "" && !s.AtMostOnce { // FailOn does not apply to a suspension.
+			return a, ""
+		}
 		asked := a.Again
 		a.Again = 0
 		if s.Retries == 0 && (a.Exit != ExitAgain || asked == 0 || s.AtMostOnce) {

@@ -183,6 +183,11 @@ var accessTable = []struct {
 	{"/mw-cluster/*", Access{}},
 	{"/mw-cluster/*/*", Access{}},
 
+	// Clients send messages to durable functions, but cannot forge the results of their steps.
+	{GroupsPath + "/.durable/journals", Access{Read: RoleViewer, Create: RoleWorker, Delete: RoleMaster}},
+	{GroupsPath + "/.durable/journals/*", Access{Read: RoleViewer, Write: RoleWorker, Create: RoleWorker, Delete: RoleMaster}},
+	{GroupsPath + "/.durable/journals/*/*", Access{Read: RoleViewer, Write: RoleWorker}},
+
 	{LocksPath, Access{Read: RoleViewer, Create: RoleClient, Delete: RoleClient}},
 	{GroupsPath, Access{Read: RoleViewer, Create: RoleClient, Delete: RoleClient}},
 }

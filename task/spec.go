@@ -231,6 +231,9 @@ type Spec struct {
 	// run has succeeded, the failure of such a task is irrelevant.
 	RetryRemaining bool `json:"retry_remaining,omitempty"`
 
+	// Journal is the ID of the task whose stored steps and messages this task continues. "mw resume" sets it.
+	Journal ID `json:"journal,omitempty"`
+
 	// Singleton records that After includes the unfinished tasks with the same name, as with Slurm's
 	// --dependency=singleton. A retry of the task must wait for such tasks too.
 	Singleton bool `json:"singleton,omitempty"`

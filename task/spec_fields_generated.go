@@ -39,6 +39,7 @@ func (s *Spec) isSimple() bool {
 		s.HeldWith == "" &&
 		s.RetryOf == "" &&
 		s.RetryRoot == "" &&
+		s.Journal == "" &&
 		!s.RetryPartial &&
 		!s.RetryRemaining &&
 		s.Env == nil &&
@@ -85,6 +86,7 @@ func (s *Spec) clearFirstRun() {
 	s.IfMet = false
 	s.Behind = ""
 	s.HeldWith = ""
+	s.Journal = ""
 	s.RetryRemaining = false
 	s.Held = false
 	s.Key = ""
@@ -103,6 +105,7 @@ func (s *Spec) clearAmbient() {
 	s.Depth = 0
 	s.Singleton = false
 	s.IfMet = false
+	s.Journal = ""
 }
 
 // validateText applies [checkText] to the spec's strings.

@@ -85,6 +85,7 @@ var otherFields = []Field{
 	{"HeldWith", Managed | Public | Unsealed | FirstRun | RawText},
 	{"RetryOf", Managed | Public | Unsealed | RawText},
 	{"RetryRoot", Managed | Public | Unsealed | RawText},
+	{"Journal", Managed | Public | Unsealed | FirstRun | Ambient | RawText},
 	{"RetryPartial", Managed | Public | Unsealed},
 	{"RetryRemaining", Managed | Public | Unsealed | FirstRun},
 }

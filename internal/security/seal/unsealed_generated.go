@@ -29,6 +29,7 @@ func clearUnsealed(s *task.Spec) {
 	s.HeldWith = ""
 	s.RetryOf = ""
 	s.RetryRoot = ""
+	s.Journal = ""
 	s.RetryPartial = false
 	s.RetryRemaining = false
 	s.Queue = ""
