@@ -10,6 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api/runner"
+	"github.com/mwqueue/mw/internal/policy/parent"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker"
 )
@@ -116,8 +117,9 @@ type attempt struct {
 	result    []byte // the encoded result
 	maxResult int    // size limit for result, in bytes
 
-	job     *runner.Job // set on a remote worker
-	clients sync.Map    // see [Client.attemptAPI]
+	running *parent.Attempt // holds the journal
+	job     *runner.Job     // set on a remote worker
+	clients sync.Map        // see [Client.attemptAPI]
 }
 
 func newAttempt(kind string, t worker.Task) *attempt {

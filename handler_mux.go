@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/mwqueue/mw/internal/policy/parent"
 	"github.com/mwqueue/mw/worker"
 )
 
@@ -79,6 +80,7 @@ func (m *Mux) wrapped() (map[string]handler, error) {
 
 func withMiddleware(handle handler, middleware []Middleware) handler {
 	return func(ctx context.Context, a *attempt) error {
+		a.running, _ = parent.From(ctx).(*parent.Attempt)
 		next := Next(func(ctx context.Context) error { return callWithRecover(ctx, a, handle) })
 		for _, wrap := range slices.Backward(middleware) {
 			inner := next

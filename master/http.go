@@ -309,15 +309,15 @@ func (c *candidate) view(role string, term int32) View {
 	}
 }
 
-// A journal is a ring buffer of recent moves. The zero value is empty.
-type journal struct {
+// A moveJournal is a ring buffer of recent moves. The zero value is empty.
+type moveJournal struct {
 	ring [journalSize]MoveView
 	n    int // total number of moves added
 }
 
 const journalSize = 50
 
-func (j *journal) add(at time.Time, m board.Move) {
+func (j *moveJournal) add(at time.Time, m board.Move) {
 	v := MoveView{At: at, Kind: m.Kind.String(), From: m.From, To: m.To}
 	if m.Kind.HasUnit() {
 		v.Task = m.Unit.ID()
@@ -329,7 +329,7 @@ func (j *journal) add(at time.Time, m board.Move) {
 	j.n++
 }
 
-func (j *journal) views() []MoveView {
+func (j *moveJournal) views() []MoveView {
 	out := make([]MoveView, 0, min(j.n, journalSize))
 	for i := j.n - 1; i >= max(0, j.n-journalSize); i-- {
 		out = append(out, j.ring[i%journalSize])

@@ -100,6 +100,7 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 	c.wg.Go(newCronRunner(c.s, term, log).run)
 	c.wg.Go(l.health.run)
 	c.wg.Go(l.saveUsages)
+	c.wg.Go(l.followWakeups)
 	c.wg.Go(func() { outbox.Send(c.s, term, log) })
 	c.wg.Go(l.keyJournal.run)
 	c.wg.Go(func() { expireLeases(c.s, term, log) })

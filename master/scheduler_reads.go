@@ -299,6 +299,7 @@ func (r reader) children(ctx context.Context, id task.ID, a board.Answer) board.
 	}
 	a.Begun = a.Spec.Array != nil && slices.ContainsFunc(names, func(name string) bool { return name == array.CountsName || array.IsPart(name) })
 	var free []int
+	var awaits string
 	starts := a.NotBefore
 	for _, n := range newestAttempts(names) {
 		a.Attempts = n
@@ -323,13 +324,16 @@ func (r reader) children(ctx context.Context, id task.ID, a board.Answer) board.
 		if attempt.IsFree() && !attempt.Declined { // the scheduler needs every declined attempt
 			free = append(free, n)
 		}
-		a.Charged, a.NotBefore = attempt.Charged, starts
+		a.Charged, a.NotBefore, awaits = attempt.Charged, starts, ""
 		if attempt.Again > 0 && !a.Spec.OverridesBackoff(n) {
-			a.NotBefore = stat.Ctime.Add(time.Duration(attempt.Again))
+			a.NotBefore, awaits = stat.Ctime.Add(time.Duration(attempt.Again)), attempt.Awaits
 		}
 	}
 	if old := surplus(free); len(old) > 0 && r.term != nil {
 		r.deleteAttempts(ctx, id, old)
+	}
+	if awaits != "" {
+		return r.withWait(ctx, id, awaits, a)
 	}
 	return a
 }

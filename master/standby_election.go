@@ -31,8 +31,8 @@ type candidate struct {
 	direct    task.Direct       // the address at which standbys detect this master's death
 	updates   chan update       // from the watcher; unbuffered
 	answers   chan []readResult // from readers; buffered for all reads in flight
-	recent    journal           // recently executed moves, for display
-	deaths    journal           // the recent moves that recovered tasks from dead workers
+	recent    moveJournal       // recently executed moves, for display
+	deaths    moveJournal       // the recent moves that recovered tasks from dead workers
 	reader    reader            // the reader for the current role
 	leads     atomic.Bool       // true during a term
 	standbys  standbyList       // the standbys that watch this master

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/task"
 )
@@ -290,6 +291,12 @@ func incompleteGroupText(start task.ID) string {
 
 // backoffText describes a task's last failure and the time of its next attempt.
 func (t Task) backoffText(now time.Time) string {
+	if journal.WaitsForever(&t.Last) {
+		return "suspended: " + journal.WaitText(t.Last.Awaits)
+	}
+	if t.Last.Awaits != "" {
+		return "suspended: " + journal.WaitText(t.Last.Awaits) + " until " + clockText(t.Again, now)
+	}
 	next := t.Attempts + 1
 	return fmt.Sprintf("%s: retry at %s (attempt %d of %d)", t.Last.How(), clockText(t.Again, now), next, next+max(0, t.Spec.Retries-t.Last.Charged))
 }
@@ -317,6 +324,8 @@ func (t Task) activityText() string {
 		return "is waiting for a slot on " + t.Worker
 	case t.State == StateHeld:
 		return "is held"
+	case t.Last.Awaits != "":
+		return "is " + journal.WaitText(t.Last.Awaits)
 	case !t.Again.IsZero():
 		return "failed and will be retried"
 	}

@@ -134,6 +134,9 @@ func (r *repair) build(ctx context.Context, plan []rerun.Decision) (spec task.Sp
 			continue
 		}
 		step, err := r.newStep(ctx, s)
+		if err == nil {
+			step.Spec.Journal, err = r.journalOf(ctx, s, plan[i])
+		}
 		if err != nil {
 			return spec, err
 		}

@@ -204,6 +204,22 @@ func (r *repair) newStep(ctx context.Context, s *repairStep) (step task.Step, er
 	return step, err
 }
 
+// journalOf returns the journal that the replacement of a step continues: that of its latest run.
+func (r *repair) journalOf(ctx context.Context, s *repairStep, d rerun.Decision) (task.ID, error) {
+	if r.All || slices.Contains(r.From, s.node.Name) {
+		return "", nil
+	}
+	latest := s.old
+	if id := s.outcome.Decider; id != "" && id != latest.ID {
+		found, err := r.c.byID(ctx, id)
+		if err != nil {
+			return "", err
+		}
+		latest = found[id]
+	}
+	return d.Journal(latest.ID, &latest.Spec), nil
+}
+
 // linkDependencies makes a new step depend on the tasks that stand for its dependencies in the new run.
 func (r *repair) linkDependencies(ctx context.Context, s *repairStep, step *task.Step) (err error) {
 	if step.After, step.Spec.After = nil, nil; len(s.external) > 0 {

@@ -191,6 +191,7 @@ func (w *Worker) runHandler(ctx context.Context, a *attempt, deadline time.Time)
 	if state.usedFile.Load() {
 		takeResult(state.file(), state.limit, &r)
 	}
+	a.recordJournal(context.Cause(ctx), &r)
 	return r, nil
 }
 

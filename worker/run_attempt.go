@@ -286,7 +286,7 @@ func (w *Worker) beginProgress(a *attempt) {
 		a.progress.Filter = a.mask.Excerpt
 	}
 	if !a.isShare {
-		a.parent = parent.NewAttempt(parentHost{a, &w.loans})
+		a.parent = parent.NewAttempt(parentHost{a, w})
 		a.progress.Connect = a.parent.Serve
 	}
 }

@@ -155,6 +155,9 @@ func (w *Worker) release(l *launch) {
 // awaitCommand is the part of runCommand that follows the command's start.
 func (w *Worker) awaitCommand(live, ctx context.Context, a *attempt, l *launch) (task.Attempt, error) {
 	dir, scratch, ctr := l.dir, l.scratch, l.container
+	if !a.isShare {
+		a.parent.KillOnHalt(l.cmd)
+	}
 	end := w.commands.wait(ctx, a, l, w.grace(a))
 	if end.Unstarted && !end.GuardDied {
 		return launchFailure(end.cause, errNeverRan)
@@ -193,9 +196,10 @@ func (w *Worker) awaitCommand(live, ctx context.Context, a *attempt, l *launch) 
 	if a.isShare {
 		return r, nil
 	}
+	a.recordJournal(end.cause, &r)
 	w.awaitReconnection(live, a, &r)
 	w.dir.outputs.Added(outputError(end.End), r.StdoutBytes, r.StderrBytes)
-	if r.Outcome == task.OutcomeFailed && !outOfMemory {
+	if r.Outcome == task.OutcomeFailed && !outOfMemory && r.Awaits == "" {
 		w.dir.excuseFailure(a, scratch, l.began, &r)
 	}
 	var passed []passedFile

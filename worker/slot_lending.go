@@ -34,7 +34,7 @@ func (t *loanTable) count() (attempts, slots int) {
 // A parentHost implements [parent.Host] for an attempt.
 type parentHost struct {
 	attempt *attempt
-	loans   *loanTable
+	w       *Worker
 }
 
 func (h parentHost) Identity() (parent.Adoption, string) {
@@ -50,8 +50,8 @@ func (h parentHost) SetLending(lending bool) {
 		return
 	}
 	if slots := h.attempt.spec.Demand().Slots(); lending {
-		h.loans.add(1, slots)
+		h.w.loans.add(1, slots)
 	} else {
-		h.loans.add(-1, -slots)
+		h.w.loans.add(-1, -slots)
 	}
 }

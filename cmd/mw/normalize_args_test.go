@@ -57,7 +57,7 @@ func TestTrailingHelpWorksForEveryCommand(t *testing.T) {
 		want := cmp.Or(c.HelpName, "mw "+c.Name) + " --help"
 		for _, arguments := range []string{"--help", "x --help", "x y --help", "x --help y"} {
 			words := strings.Fields(strings.TrimSuffix(want, "--help") + arguments)
-			if c.Name == "lock" && arguments == "x y --help" {
+			if (c.Name == "lock" || c.Name == "step") && arguments == "x y --help" {
 				continue // this --help belongs to the program
 			}
 			if got := strings.Join(cmdline.NormalizeArgs(app, words), " "); got != want {

@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/data/download"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/record/signals"
 	"github.com/mwqueue/mw/internal/record/webhook"
 	"github.com/mwqueue/mw/internal/security/auth"
@@ -125,6 +126,9 @@ var sentinels = []struct {
 	{"not_started", http.StatusConflict, submit.ErrNotStarted},
 	{"not_running", http.StatusConflict, signals.ErrNotRunning},
 	{"signal_refused", http.StatusConflict, signals.ErrRefused},
+	{"stale_attempt", http.StatusConflict, journal.ErrStale},
+	{"not_suspended", http.StatusConflict, journal.ErrNotSuspended},
+	{"journal_refused", http.StatusUnprocessableEntity, journal.ErrRefused},
 	{"would_skip", http.StatusConflict, ops.ErrWouldSkip},
 	{"not_retryable", http.StatusConflict, submit.ErrNotAgain},
 	{"unsupported", http.StatusConflict, submit.ErrNotUnderstood},

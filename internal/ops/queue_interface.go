@@ -38,6 +38,7 @@ type Queue interface {
 	Waiter
 	Arrays
 	Workflows
+	Journals
 	Blobs
 	Cluster
 	Schedules

@@ -213,6 +213,7 @@ func (r *retrier) change(t submit.Task, spec task.Spec) task.Spec {
 		spec = rerun.KeepGates(spec, t.Spec, t.Submitted, time.Now())
 	}
 	if l != nil {
+		spec.Journal = l.decision.Journal(t.ID, &t.Spec)
 		if l.decision.Held, l.decision.At = spec.Held, spec.At; skipped || l.decision.Repeats {
 			return spec
 		}

@@ -97,6 +97,8 @@ func NewTask(t submit.Task, now time.Time) Task {
 	switch v.Label = v.Phase; {
 	case isMisnamed(t):
 		v.Label = "misnamed"
+	case t.Again.After(now) && t.Last.Awaits != "":
+		v.Label = "suspended"
 	case t.Again.After(now):
 		v.Label, v.Next = "again", v.Again
 	case t.State == submit.StateWaiting && v.Starts.After(now):

@@ -76,10 +76,10 @@ func (b *Board) editEnded(m Move, r *record, result Result) {
 	}
 }
 
-// rerouteEdited routes a delayed or blocked task again if its spec has been rewritten. The board may
-// have read the task as a standby, before the previous master changed its start time.
+// rerouteEdited routes a delayed or blocked task again if its start time may have changed. The board may
+// have read the task as a standby, before an edit or a message.
 func (b *Board) rerouteEdited(u Unit, r *record, a *Answer) {
-	if a.Spec.Edited != nil {
+	if a.Spec.Edited != nil || r.state == delayed && a.Attempts > 0 {
 		b.units.setState(r, unresolved) // the task needs a new timer, even if it is delayed already
 		b.route(u, r, a)
 	}

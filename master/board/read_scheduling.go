@@ -85,6 +85,7 @@ type Answer struct {
 	FailedOn   string      // the worker of the latest attempt that failed or timed out
 	Failed     bool        // the last attempt failed or was declined
 	Held       bool        // the task is held until it is released
+	Suspended  bool        // the task sleeps or waits for a message, so NotBefore can change without a new attempt
 	HoldSaid   bool        // the task has a hold znode
 	Begun      bool        // the task is an array, and some elements have run or were cancelled
 

@@ -196,7 +196,7 @@ func (b *Board) route(u Unit, r *record, a *Answer) {
 	case s.Control != "" && !(s.Control == task.ControlStart && a.Held):
 		b.directives.add(controlRequest{unit: u, verb: s.Control, target: s.Task}, r)
 	case b.clock.isFuture(a.NotBefore) && !a.Held && !b.unrunnable.includes(r):
-		b.timers.delay(u, r, a.NotBefore)
+		b.delayUnlessMailed(u, r, a)
 	default:
 		b.enqueue(u, r)
 	}
@@ -323,6 +323,7 @@ func (b *Board) release(u Unit) {
 	b.specs.drop(u)
 	b.keys.forget(u)
 	delete(b.recovery.diedOn, u)
+	delete(b.hasMail, u)
 	delete(b.workers.parents, u.Task)
 	delete(b.directives.holds, u)
 	b.arrayEnded(u)

@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/task"
@@ -378,7 +379,7 @@ func (w *Worker) describe(j *job, now time.Time) api.Job {
 		ID: j.String(), Task: j.id(), After: j.after, Attempt: j.ordinal(), Fence: j.fence, IdempotencyKey: attempts.IdempotencyKey(attempts.TreeID(w.tasks), j.runID(), s.Key),
 		Handler: s.Handler, Payload: s.Payload, Name: s.Name, Queue: s.QueueName(), Owner: s.Owner, Env: s.Env, Secrets: j.secrets, Labels: s.Labels,
 		CPUs: int(s.Needs[task.CPUs]), Workflow: s.StepOf, Step: s.Step, ScheduledAt: s.ScheduledAt, Timeout: time.Duration(s.Timeout).Seconds(),
-		Depth: max(0, s.Depth), Retries: s.Retries, Ended: j.ended, Key: caller.UnscopedKey(s.Key),
+		Depth: max(0, s.Depth), Retries: s.Retries, Ended: j.ended, Key: caller.UnscopedKey(s.Key), Replay: durable.IsReplay(&j.spec, j.attempt),
 	}
 	if j.tokenKey != nil {
 		a := seal.Attempt{

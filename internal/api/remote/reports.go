@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/data/spool"
+	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/finish"
 	"github.com/mwqueue/mw/task"
@@ -52,6 +53,9 @@ func (w *Worker) Report(ctx context.Context, in []api.JobReport) (out api.Report
 	for i, r := range in {
 		if ids[i] = r.ID; !slices.Contains(outcomes, r.Outcome) {
 			return out, invalidf("invalid outcome %.40q: use one of %s", r.Outcome, strings.Join(outcomes, ", "))
+		}
+		if err := checkAwaits(&in[i]); err != nil {
+			return out, err
 		}
 	}
 	jobs, err := w.findJobs(ctx, ids)
@@ -109,6 +113,8 @@ func (w *Worker) newRecord(ctx context.Context, j *job, in api.JobReport) (task.
 	switch {
 	case j.fault != nil: // A secret was removed while the job ran, so the report cannot be masked.
 		return task.Attempt{Outcome: task.OutcomeFailed, Exit: exitCannotRun, Error: "the job's report was discarded: " + j.fault.Error(), Permanent: in.Outcome == "done"}, nil, nil
+	case in.Awaits != "" && j.elements == nil:
+		journal.Suspend(in.Awaits, time.Duration(in.RetryAfter)).Record(&r)
 	case in.Outcome == "snoozed":
 		delay := max(time.Duration(in.RetryAfter), time.Millisecond)
 		r.Outcome, r.Exit, r.Again, r.Error = task.OutcomeFailed, task.ExitAgain, task.Duration(delay), fmt.Sprintf("snoozed for %v", delay)

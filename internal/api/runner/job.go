@@ -129,9 +129,12 @@ func (j *Job) run(ctx context.Context) api.JobReport {
 		r = j.worker.Handle(leaseContext{parent.With(ctx, attempt), j}, j)
 	}()
 	<-done
+	if halt := attempt.JournalState().Halt; halt != nil {
+		r = haltReport(halt)
+	}
 	if cause := context.Cause(ctx); cause != nil && r.Outcome != "done" {
 		outcomes := map[error]string{ErrTimedOut: overdue, ErrCancelled: "cancelled", ErrStopping: "interrupted", ErrLost: "interrupted"}
-		r.Outcome, r.Permanent, r.RetryAfter = outcomes[cause], false, 0
+		r.Outcome, r.Permanent, r.RetryAfter, r.Awaits = outcomes[cause], false, 0, ""
 	}
 	r.Took = api.Duration(time.Since(started))
 	r.Result, r.Stderr, r.Error = j.mask.Bytes(r.Result), j.mask.Bytes(r.Stderr), string(j.mask.Bytes([]byte(r.Error)))

@@ -31,6 +31,7 @@ func (s *Server) routeControl() {
 	handle(s, api.JoinTask, (*call).joinTask)
 	handleStream(s, api.ControlTasks, (*call).controlTasks)
 	s.routeEdit()
+	s.routeJournals()
 	handleStream(s, api.RetryTasks, (*call).retryTasks)
 	handle(s, api.RequestCancel, func(c *call, ctx context.Context, in api.RefQuery) (ops.Ref, error) {
 		return c.queue.RequestCancel(ctx, in.Ref())

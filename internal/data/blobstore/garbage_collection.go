@@ -118,7 +118,7 @@ func (c *collector) collect(ctx context.Context, store *openStore, now time.Time
 	}
 	var steps []func(context.Context) error
 	if len(run.inputs)+len(run.namespaces) > 0 {
-		steps = append(steps, run.markSchedules, run.markTasks, run.markHistory)
+		steps = append(steps, run.markSchedules, run.markTasks, run.markJournals, run.markHistory)
 	}
 	for _, step := range append(steps, run.spareUnknown, run.sweepArtifacts, run.sweepInputs) {
 		if err := step(ctx); err != nil {

@@ -18,6 +18,8 @@ import (
 
 // A request is one line from a command.
 type request struct {
+	Journal *JournalCall `json:"journal,omitempty"` // gets a JournalAnswer instead
+
 	Lend    *bool    `json:"lend,omitempty"`
 	Digests []string `json:"digests,omitempty"`
 }
@@ -81,12 +83,15 @@ func (s *server) start(greeting string) {
 func (s *server) serveAvailable(fd uintptr) (ended bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for buffer := make([]byte, 4<<10); len(s.unread) < maxRequest; {
+	for buffer := make([]byte, 4<<10); s.hasRoom(); {
 		n, err := syscall.Read(int(fd), buffer)
 		if n <= 0 {
 			return err != syscall.EAGAIN
 		}
 		s.unread = append(s.unread, buffer[:n]...)
+		if bytes.IndexByte(buffer[:n], '\n') < 0 {
+			continue
+		}
 		complete := bytes.LastIndexByte(s.unread, '\n') + 1
 		for line := range bytes.Lines(s.unread[:complete]) {
 			if s.respond(line) != nil {
@@ -98,10 +103,17 @@ func (s *server) serveAvailable(fd uintptr) (ended bool) {
 	return true
 }
 
+func (s *server) hasRoom() bool {
+	return len(s.unread) < maxRequest || len(s.unread) < maxJournalCall && bytes.HasPrefix(s.unread, []byte(journalPrefix))
+}
+
 func (s *server) respond(line []byte) error {
 	var r request
 	if err := json.Unmarshal(line, &r); err != nil {
 		return err
+	}
+	if r.Journal != nil {
+		return json.NewEncoder(s.conn).Encode(s.attempt.answer(r.Journal))
 	}
 	if r.Lend != nil {
 		s.setLending(*r.Lend)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/sys/handover"
 )
 
@@ -13,6 +14,8 @@ import (
 type State struct {
 	Counts map[uuid.UUID]int
 	Conns  []savedConn
+
+	Journal journal.State
 }
 
 type savedConn struct {
@@ -32,13 +35,16 @@ func (a *Attempt) Save(h *handover.Handover) (state State, ok bool) {
 		h.OnAbort(s.mu.Unlock)
 		state.Conns = append(state.Conns, savedConn{h.Add(s.conn), s.unread, s.reclaim != nil})
 	}
-	state.Counts = maps.Clone(a.counts)
+	state.Counts, state.Journal = maps.Clone(a.counts), a.durable.run.State()
 	return state, true
 }
 
 // Restore continues a new attempt from the result of [Attempt.Save].
 func (a *Attempt) Restore(state State) error {
 	a.counts = state.Counts
+	if len(state.Journal.Counts) > 0 || state.Journal.Halt != nil {
+		a.Journal().Restore(state.Journal)
+	}
 	for _, saved := range state.Conns {
 		conn, err := handover.Convert(saved.FD, net.FileConn)
 		if err != nil {

@@ -86,6 +86,7 @@ type Attempt struct {
 	timer   *time.Timer       // starts the loan
 	counts  map[uuid.UUID]int // the number of children with each digest
 	conns   map[*server]bool
+	durable durableState
 }
 
 // NewAttempt returns the state of an attempt. The caller must call End.
@@ -143,6 +144,9 @@ func (a *Attempt) End() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.ended = true
+	if a.durable.run != nil {
+		a.durable.end()
+	}
 	a.setLendingLocked(false)
 	for s := range a.conns {
 		go s.conn.Close() // Close waits for a request that is being served, which needs a.mu.

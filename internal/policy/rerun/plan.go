@@ -90,6 +90,15 @@ type Decision struct {
 // Runs reports whether the decision creates a task.
 func (d Decision) Runs() bool { return d.Action == Run || d.Action == Complete }
 
+// Journal returns the [task.Spec].Journal of the task that replaces the given run. Stored steps are not reused if they
+// belong to a success, or may depend on an input that is computed again.
+func (d Decision) Journal(run task.ID, spec *task.Spec) task.ID {
+	if d.Repeats || d.StaleInput || spec.Array != nil || spec.AwaitsItems() {
+		return ""
+	}
+	return cmp.Or(spec.Journal, run)
+}
+
 // Plan returns one decision per node. Every node must come after its dependencies.
 func Plan(nodes []Node) []Decision {
 	plan := make([]Decision, len(nodes))

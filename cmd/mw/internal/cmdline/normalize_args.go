@@ -74,7 +74,7 @@ func NormalizeArgs(app *cli.App, argv []string) []string {
 
 // verbatimCommands lists the commands whose arguments may look like flags, because they are another
 // command line or free text. In all other commands, flags may appear anywhere.
-var verbatimCommands = []string{"submit", "each", "cron add", "lock", "zk", "report", "autoscale"}
+var verbatimCommands = []string{"submit", "each", "cron add", "lock", "step", "zk", "report", "autoscale"}
 
 // SplitShortFlags splits combined short flags, such as "-sn1" into "-s", "-n" and "1". Any other
 // word is returned unchanged. The wants result reports whether the last flag takes the next word as

@@ -43,7 +43,7 @@ func hasTrailingHelp(c *cli.Command, before, arguments []string) bool {
 		rest = rest[1:]
 	}
 	switch {
-	case c.Name == "lock" || script || !slices.Contains(rest, "--help"): // du, sort and others have their own -h
+	case c.Name == "lock" || c.Name == "step" || script || !slices.Contains(rest, "--help"): // du, sort and others have their own -h
 		return false
 	case c.Name == "each":
 		return !slices.ContainsFunc(rest, func(word string) bool { return strings.HasPrefix(word, ":::") })

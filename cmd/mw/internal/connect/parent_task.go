@@ -39,7 +39,7 @@ func (q parentQueue) Close() error { return errors.Join(q.parent.Close(), q.Queu
 // childrenOf returns the submitter for one type of result. The refOf function extracts the result's task.
 func childrenOf[R any](q parentQueue, refOf func(R) ops.Ref) children.Submitter[R] {
 	return children.Submitter[R]{
-		Parent:  q.parent,
+		Parent:  parent.InStep(q.parent, os.Getenv(parent.StepVariable)),
 		NoReuse: os.Getenv("MW_NO_REUSE") != "",
 		Joined:  func(r R) (task.ID, bool) { return refOf(r).ID, refOf(r).Joined },
 		Failed: func(ctx context.Context, id task.ID) (bool, error) {

@@ -1,6 +1,7 @@
 package taskcmd
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -15,6 +16,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/store/outbox"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/task"
@@ -100,14 +102,18 @@ func showStatus(c *cli.Context, client ops.Queue, selected selection, id task.ID
 	if err != nil {
 		return err
 	}
+	entries, err := journalOf(c, client, t.Task)
+	if err != nil {
+		return err
+	}
 	switch cmdline.Global(c, "output") {
 	case "json", "jsonl":
-		return json.NewEncoder(c.App.Writer).Encode(statusJSON{view.NewTaskJSON(t.Task, c.Bool("env")), t.Runs, t.Current, failures, mainReason(t), t.Hook, hookState(t), t.Delivery, newStepsJSON(steps, c.Bool("env"))})
+		return json.NewEncoder(c.App.Writer).Encode(statusJSON{view.NewTaskJSON(t.Task, c.Bool("env")), t.Runs, t.Current, failures, mainReason(t), t.Hook, hookState(t), t.Delivery, newStepsJSON(steps, c.Bool("env")), entries})
 	case "id":
 		_, err := fmt.Fprintln(c.App.Writer, t.ID)
 		return err
 	}
-	if err := printStatus(c.App.Writer, t, c.Bool("env")); err != nil {
+	if err := cmp.Or(printStatus(c.App.Writer, t, c.Bool("env")), printJournal(c.App.Writer, entries)); err != nil {
 		return err
 	}
 	switch {
@@ -140,12 +146,7 @@ func openTasks(c *cli.Context, n int) ([]task.ID, ops.Queue, error) {
 		return nil, nil, err
 	}
 	for i, id := range ids {
-		if key, ok := strings.CutPrefix(string(id), keyPrefix); ok {
-			ids[i], err = client.TaskWithKey(c.Context, key)
-		} else if workflow, step, ok := cutStep(string(id)); ok {
-			ids[i], err = ops.FindStep(c.Context, client, workflow, step)
-		}
-		if err != nil {
+		if ids[i], err = resolveTaskArg(c, client, id); err != nil {
 			client.Close()
 			return nil, nil, err
 		}
@@ -171,16 +172,35 @@ func taskIDs(c *cli.Context, n int) ([]task.ID, error) {
 	}
 	ids := make([]task.ID, len(args))
 	for i, arg := range args {
-		if _, _, isStep := cutStep(arg); isStep || len(arg) > len(keyPrefix) && strings.HasPrefix(arg, keyPrefix) {
-			ids[i] = task.ID(arg)
-			continue
-		}
 		var err error
-		if ids[i], err = task.ParseID(arg); err != nil || strings.HasPrefix(arg, "-") {
-			return nil, invalidIDError(c, arg)
+		if ids[i], err = parseTaskArg(c, arg); err != nil {
+			return nil, err
 		}
 	}
 	return ids, nil
+}
+
+// parseTaskArg is like taskIDs, for one argument.
+func parseTaskArg(c *cli.Context, arg string) (task.ID, error) {
+	if _, _, isStep := cutStep(arg); isStep || len(arg) > len(keyPrefix) && strings.HasPrefix(arg, keyPrefix) {
+		return task.ID(arg), nil
+	}
+	id, err := task.ParseID(arg)
+	if err != nil || strings.HasPrefix(arg, "-") {
+		return "", invalidIDError(c, arg)
+	}
+	return id, nil
+}
+
+// resolveTaskArg looks up a result of parseTaskArg that has the form key=K or ID/STEP.
+func resolveTaskArg(c *cli.Context, client ops.Queue, id task.ID) (task.ID, error) {
+	if key, ok := strings.CutPrefix(string(id), keyPrefix); ok {
+		return client.TaskWithKey(c.Context, key)
+	}
+	if workflow, step, ok := cutStep(string(id)); ok {
+		return ops.FindStep(c.Context, client, workflow, step)
+	}
+	return id, nil
 }
 
 // invalidIDError returns the usage error for an argument that is not a task ID. The hint covers
@@ -295,7 +315,7 @@ func printStatus(w io.Writer, t ops.Details, env bool) error {
 	if p := t.Progress; p != nil {
 		field("progress", fmt.Sprintf("%s, %s ago", p, console.FormatAge(p.At, time.Now())))
 	}
-	if now := time.Now(); t.Again.After(now) {
+	if now := time.Now(); t.Again.After(now) && !journal.WaitsForever(&t.Last) {
 		field("runs again", fmt.Sprintf("in %s, at %s", console.FormatUntil(t.Again, now), timestampText(t.Again)))
 	}
 	return tw.Flush()
@@ -357,6 +377,8 @@ type statusJSON struct {
 	Delivery *outbox.Status `json:"webhook_delivery,omitempty"`
 
 	Steps []stepJSON `json:"steps,omitempty"` // a workflow's steps
+
+	Entries *journal.Listing `json:"durable,omitempty"` // the journal of a durable function
 }
 
 // printScript prints the script that was submitted with --script.

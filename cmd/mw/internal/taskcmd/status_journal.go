@@ -1,0 +1,70 @@
+package taskcmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/submit"
+	"github.com/urfave/cli/v2"
+)
+
+// journalOf returns a task's journal, or nil if it is empty or private.
+func journalOf(c *cli.Context, client ops.Queue, t ops.Task) (*journal.Listing, error) {
+	if t.Spec.Array != nil || t.Spec.Workflow != nil || t.Spec.Control != "" || t.State == submit.StateUnreadable {
+		return nil, nil
+	}
+	l, err := client.Journal(c.Context, t.ID)
+	switch {
+	case errors.Is(err, api.ErrForbidden), errors.Is(err, api.ErrNoRoute), errors.Is(err, submit.ErrNoTask):
+		return nil, nil
+	case err != nil || len(l.Entries)+l.Unread == 0:
+		return nil, err
+	}
+	return &l, nil
+}
+
+const maxEntriesShown = 50
+
+func printJournal(w io.Writer, l *journal.Listing) error {
+	if l == nil {
+		return nil
+	}
+	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	omitted := max(0, len(l.Entries)-maxEntriesShown)
+	if len(l.Entries) > 0 {
+		fmt.Fprintln(tw, "\nJOURNAL\tTIME\tSTATE")
+	}
+	for _, e := range l.Entries[omitted:] {
+		fmt.Fprintf(tw, "%s\t%s\t%s\n", console.Sanitize(e.Label()), timestampText(e.At), entryText(e))
+	}
+	if omitted > 0 {
+		fmt.Fprintf(tw, "earlier entries: %d; list them with -o json\n", omitted)
+	}
+	if l.Unread > 0 {
+		fmt.Fprintf(tw, "\nunread messages: %d\n", l.Unread)
+	}
+	return tw.Flush()
+}
+
+func entryText(e journal.Entry) string {
+	switch {
+	case !e.Done && e.Until.IsZero():
+		return "waiting"
+	case !e.Done:
+		return "waiting until " + timestampText(e.Until)
+	case e.TimedOut:
+		return "timed out"
+	case e.Blob != "":
+		return fmt.Sprintf("done: %d bytes in the blob store", e.Bytes)
+	case e.Bytes > 0:
+		return "done: " + console.Sanitize(console.Abbreviate(strings.TrimSpace(string(e.Value)), 60))
+	}
+	return "done"
+}

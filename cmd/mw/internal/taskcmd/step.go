@@ -1,0 +1,165 @@
+package taskcmd
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"os/signal"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/policy/parent"
+	"github.com/urfave/cli/v2"
+)
+
+// StepCommand returns the "mw step" command.
+func StepCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "step",
+		Usage:     "run a command inside a task, and store its output for retries",
+		UsageText: "mw step NAME -- COMMAND [ARG…]",
+		Description: `If the command succeeds, its stdout is stored in the task's journal and then
+printed. When the task starts again after a failure, a sleep or "mw resume",
+the step prints the stored output and does not run. Files are not stored.
+
+If the command fails, mw step exits with its exit code. Steps with the same
+name are numbered in the order of the calls. Steps cannot be nested.
+
+Examples:
+   receipt=$(mw step charge -- ./charge.sh 42)
+   mw step ship -- ./ship.sh "$receipt"`,
+		Action: func(c *cli.Context) error {
+			argv := c.Args().Tail()
+			if len(argv) > 0 && argv[0] == "--" {
+				argv = argv[1:]
+			}
+			var misuse error
+			if len(argv) == 0 {
+				misuse = errors.New("step needs a name and a command")
+			}
+			return withJournal(c, misuse, func(j taskJournal, key journal.Key) error { return runStep(c, j, key, argv) })
+		},
+	}
+}
+
+func runStep(c *cli.Context, j taskJournal, key journal.Key, argv []string) error {
+	e, err := j.call(parent.JournalCall{Request: journal.Request{Key: key}})
+	switch {
+	case err != nil:
+		return err
+	case e.Done:
+		return printAndExit(c, e.Value, 0)
+	case e.Failed > 0:
+		code, _ := strconv.Atoi(e.Error)
+		return cmdline.Exit(cmp.Or(code, 1))
+	}
+	var stdout stepOutput
+	cmd := exec.Command(argv[0], argv[1:]...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, &stdout, os.Stderr
+	cmd.Env = append(os.Environ(), parent.StepVariable+"="+e.Key.String())
+	code := stepExitCode(cmd.Run())
+	if c.Context.Err() != nil { // A command that exits with 0 after SIGTERM may not have finished its work.
+		code = cmp.Or(code, 128+int(syscall.SIGTERM))
+	}
+	if code != 0 {
+		_, err := j.call(parent.JournalCall{Request: journal.Request{Key: e.Key, Failures: journal.Failures{Error: strconv.Itoa(code)}}})
+		return cmp.Or(err, printAndExit(c, stdout.kept.Bytes(), code))
+	}
+	if e, err = j.call(parent.JournalCall{Request: journal.Request{Key: e.Key, Value: stdout.kept.Bytes()}}); err != nil {
+		return err
+	}
+	return printAndExit(c, e.Value, 0)
+}
+
+// stepOutput keeps one byte more than the journal accepts.
+type stepOutput struct{ kept bytes.Buffer }
+
+func (o *stepOutput) Write(p []byte) (int, error) {
+	o.kept.Write(p[:min(len(p), journal.MaxValue+1-o.kept.Len())])
+	return len(p), nil
+}
+
+// stepExitCode returns the exit code that a shell would report.
+func stepExitCode(err error) int {
+	if err == nil {
+		return 0
+	}
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		if status := exit.Sys().(syscall.WaitStatus); status.Signaled() {
+			return 128 + int(status.Signal())
+		}
+		return exit.ExitCode()
+	}
+	console.Notef("%v", err)
+	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
+		return 127
+	}
+	return 126
+}
+
+func printAndExit(c *cli.Context, value []byte, code int) error {
+	if _, err := c.App.Writer.Write(value); err != nil || code == 0 {
+		return err
+	}
+	return cmdline.Exit(code)
+}
+
+// A taskJournal is the journal of the task that this process belongs to.
+type taskJournal struct{ conn *parent.Conn }
+
+// withJournal connects "mw step", "mw sleep" or "mw receive" to the worker. The misuse parameter describes invalid
+// arguments, or is nil. A misuse fails the task, so that a script without "set -e" cannot skip a wait.
+func withJournal(c *cli.Context, misuse error, use func(taskJournal, journal.Key) error) error {
+	key, socket := journal.Key{Kind: c.Command.Name, Name: c.Args().First()}, os.Getenv(reportVariable)
+	if misuse = cmp.Or(misuse, journal.CheckName(key.Name)); socket == "" && misuse != nil {
+		return cmdline.Usagef(c, "%v", misuse)
+	}
+	if socket == "" {
+		return cmdline.WithHint(fmt.Errorf("%s works only inside a task", key.Kind), `run the script with "mw submit"`)
+	}
+	conn, err := parent.Dial(socket)
+	if err != nil {
+		return killScript(err)
+	}
+	defer conn.Close()
+	if os.Getenv(parent.StepVariable) != "" {
+		misuse = journal.ErrNested
+	}
+	if misuse != nil {
+		_, err := taskJournal{conn}.call(parent.JournalCall{Request: journal.Request{Key: key}, Abort: misuse.Error()})
+		return err
+	}
+	return use(taskJournal{conn}, key)
+}
+
+// call does not return if the attempt has been halted, because the script would continue until the worker kills it.
+func (j taskJournal) call(call parent.JournalCall) (journal.Entry, error) {
+	answer, err := j.conn.CallJournal(call)
+	if err != nil {
+		return journal.Entry{}, killScript(err)
+	}
+	if answer.Halt != nil {
+		signal.Ignore(syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
+		time.Sleep(time.Minute)
+		return journal.Entry{}, killScript(answer.Halt)
+	}
+	return *answer.Entry, nil
+}
+
+// killScript kills this process group if the worker cannot do so, for example because it is too old.
+func killScript(cause error) error {
+	err := fmt.Errorf("cannot use the task's journal: %w", cause)
+	if os.Getenv("MW_TASK_ID") != "" {
+		console.Notef("%v; stopping the script", err)
+		_ = syscall.Kill(0, syscall.SIGKILL)
+	}
+	return err
+}

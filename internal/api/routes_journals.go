@@ -1,0 +1,58 @@
+package api
+
+import (
+	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/security/auth"
+)
+
+// These routes serve durable functions.
+var (
+	GetJournal = Call[TaskPath, journal.Listing]{
+		Name: "getJournal", Method: "GET", Path: "/v1/tasks/{id}/journal", Role: auth.User, Own: true,
+		Summary: "List a task's steps, sleeps and receives, with the first 200 bytes of each value",
+	}
+	SendMessage = Call[MessageQuery, None]{
+		Name: "sendMessage", Method: "POST", Path: "/v1/tasks/{id}/messages", Role: auth.User, Own: true, MaxBody: MaxArrayBody,
+		Summary: "Send a message to a task",
+	}
+	WakeTask = Call[TaskPath, None]{
+		Name: "wakeTask", Method: "POST", Path: "/v1/tasks/{id}/wake", Role: auth.User, Own: true, Once: true, Receipt: true,
+		Summary: "End a task's sleep, or make its receive time out",
+	}
+	LoadJournal = Call[Named[JournalRequest], journal.Listing]{
+		Name: "loadJournal", Method: "POST", Path: "/v1/remote-workers/{name}/journal", Role: auth.Worker,
+		Summary: "Load a job's journal, and fence the earlier attempts",
+	}
+	WriteEntry = Call[Named[EntryRequest], journal.Reply]{
+		Name: "writeEntry", Method: "POST", Path: "/v1/remote-workers/{name}/entries", Role: auth.Worker, MaxBody: MaxArrayBody,
+		Summary: "Store the result of a job's step, or perform its sleep or receive",
+	}
+)
+
+// A MessageQuery is the request of [SendMessage].
+type MessageQuery struct {
+	TaskPath
+	Key  string `header:"Idempotency-Key" doc:"The default for the message's key."`
+	Body Message
+}
+
+// A Message is a value for one receive of a task.
+type Message struct {
+	Topic string `json:"topic"` // The topic on which the task receives the message.
+	Value Result `json:"value,omitempty" doc:"Text, bytes in base64, or any other JSON value. At most 16 MiB."`
+	Key   string `json:"key,omitempty" doc:"An idempotency key within the task and the topic. Without it, a repeated request sends a second message."`
+}
+
+// A JournalRequest names a job.
+type JournalRequest struct {
+	Job string `json:"job"` // The job's ID.
+}
+
+// An EntryRequest is one step, sleep or receive of a job. It has no effect on an entry that is done.
+type EntryRequest struct {
+	Job string `json:"job"` // The job's ID.
+	journal.Key
+	journal.Failures
+	Value   Result   `json:"value,omitempty" doc:"A step's result: text, bytes in base64, or any other JSON value. At most 16 MiB."`
+	Seconds *float64 `json:"seconds,omitempty" doc:"The duration of a sleep, or the optional timeout of a receive."`
+}

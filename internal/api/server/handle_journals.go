@@ -1,0 +1,37 @@
+package server
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/store/durable"
+)
+
+func (s *Server) routeJournals() {
+	handle(s, api.GetJournal, func(c *call, ctx context.Context, in api.TaskPath) (journal.Listing, error) {
+		return c.queue.Journal(ctx, in.ID)
+	})
+	handle(s, api.SendMessage, func(c *call, ctx context.Context, in api.MessageQuery) (api.None, error) {
+		m := durable.Message{Topic: in.Body.Topic, Key: cmp.Or(in.Body.Key, in.Key), Value: in.Body.Value}
+		return acknowledge(c.queue.Send(ctx, in.ID, m))
+	})
+	handle(s, api.WakeTask, func(c *call, ctx context.Context, in api.TaskPath) (api.None, error) {
+		return acknowledge(c.queue.Wake(ctx, in.ID))
+	})
+	handle(s, api.LoadJournal, func(c *call, ctx context.Context, in api.Named[api.JournalRequest]) (journal.Listing, error) {
+		w, err := s.remoteWorkers.Open(ctx, c.asWorker(), in.Name)
+		if err != nil {
+			return journal.Listing{}, err
+		}
+		return w.LoadJournal(ctx, in.Body.Job)
+	})
+	handle(s, api.WriteEntry, func(c *call, ctx context.Context, in api.Named[api.EntryRequest]) (journal.Reply, error) {
+		w, err := s.remoteWorkers.Open(ctx, c.asWorker(), in.Name)
+		if err != nil {
+			return journal.Reply{}, err
+		}
+		return w.WriteEntry(ctx, in.Body)
+	})
+}

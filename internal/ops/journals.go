@@ -1,0 +1,139 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/store/durable"
+	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/store/taskstore"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// Journals reads the steps of durable functions, and sends messages to them.
+type Journals interface {
+	Journal(ctx context.Context, id task.ID) (journal.Listing, error)
+	Send(ctx context.Context, id task.ID, m durable.Message) error
+}
+
+// previewBytes is the size to which [Direct.Journal] truncates values.
+const previewBytes = 200
+
+// Journal returns a task's steps, sleeps and receives, with the beginning of each value.
+func (d Direct) Journal(ctx context.Context, id task.ID) (l journal.Listing, err error) {
+	err = d.withSnapshot(ctx, id, func(s *coordinator.Session, t *taskstore.Snapshot) error {
+		l, err = durable.List(ctx, s, journal.Of(id, &t.Spec))
+		return err
+	})
+	for i, e := range l.Entries {
+		if n := previewBytes; len(e.Value) > n {
+			for n > previewBytes-utf8.UTFMax && !utf8.RuneStart(e.Value[n]) {
+				n--
+			}
+			l.Entries[i].Value = e.Value[:n]
+		}
+	}
+	return l, err
+}
+
+// Send stores a message for a task, or for the task that has resumed it. The error wraps [submit.ErrFinal] if that
+// task has finished.
+func (d Direct) Send(ctx context.Context, id task.ID, m durable.Message) error {
+	if err := cmp.Or(journal.CheckName(m.Topic), journal.CheckSize(len(m.Value))); err != nil {
+		return err
+	}
+	m.Key = cmp.Or(m.Key, rand.Text())
+	return d.withSnapshot(ctx, id, func(s *coordinator.Session, t *taskstore.Snapshot) (err error) {
+		if t.Spec.Array != nil || t.Spec.AwaitsItems() || t.Spec.Workflow != nil || t.Spec.Control != "" {
+			return journal.Refusef("only a single task or a step of a workflow can receive messages")
+		}
+		if err := requireWakeups(ctx, s); err != nil {
+			return err
+		}
+		if t.IsFinished() {
+			if t, err = d.continuation(ctx, s, t); err != nil {
+				return err
+			}
+		}
+		if err = durable.Send(ctx, s, d.Blobs(), t.ID, &t.Spec, m); errors.Is(err, durable.ErrFinished) {
+			return submit.ErrFinal
+		}
+		return err
+	})
+}
+
+// continuation returns the unfinished task that shares the journal of t, or else t.
+func (d Direct) continuation(ctx context.Context, s *coordinator.Session, t *taskstore.Snapshot) (*taskstore.Snapshot, error) {
+	family, err := d.Retries().Family(ctx, t.ID, lookup.Nearby)
+	for _, run := range family {
+		if run.Status != "" {
+			continue
+		}
+		next, err := taskstore.Load(ctx, s, run.ID, taskstore.Parts{})
+		if err != nil || next.Spec.Journal == journal.Of(t.ID, &t.Spec) && next.Spec.Owner == t.Spec.Owner {
+			return &next, err
+		}
+	}
+	return t, err
+}
+
+// Wake ends a suspended task's sleep, or makes its receive time out.
+func (d Direct) Wake(ctx context.Context, id task.ID) error {
+	var awaits string // A repeated try must not skip the next wait too.
+	err := d.withSnapshot(ctx, id, func(s *coordinator.Session, t *taskstore.Snapshot) error {
+		isFirstTry := awaits == ""
+		if awaits = cmp.Or(awaits, t.Last().Awaits); isFirstTry && t.IsFinished() {
+			return submit.ErrFinal
+		}
+		if awaits == "" {
+			return journal.ErrNotSuspended
+		}
+		skipped, err := durable.Skip(ctx, s, id, &t.Spec, awaits)
+		if err == nil && !skipped && isFirstTry {
+			return journal.ErrNotSuspended
+		}
+		return err
+	})
+	return d.auditTasks(ctx, err, "wake", "", id)
+}
+
+// requireWakeups returns an error if the latest master would not wake a task for its message.
+func requireWakeups(ctx context.Context, s *coordinator.Session) error {
+	data, _, err := s.Get(ctx, task.AssignPath)
+	if err == nil && len(data) > 0 && !slices.Contains(task.ParseTerm(data).Knows, journal.Capability) {
+		return fmt.Errorf("%w: messages need mw 1.2; upgrade the masters", submit.ErrNotUnderstood)
+	}
+	return err
+}
+
+// withSnapshot calls a function with a task and its last attempt. It repeats the call after temporary errors.
+func (d Direct) withSnapshot(ctx context.Context, id task.ID, use func(*coordinator.Session, *taskstore.Snapshot) error) error {
+	for pause := (coordinator.Backoff{}); ; {
+		s, err := d.Client.Session(ctx)
+		if err != nil {
+			return err
+		}
+		t, err := taskstore.Load(ctx, s, id, taskstore.Parts{Attempts: 1})
+		if errors.Is(err, submit.ErrNoTask) && s.Sync(ctx, task.TasksPath) == nil { // This server may lag.
+			t, err = taskstore.Load(ctx, s, id, taskstore.Parts{Attempts: 1})
+		}
+		if err == nil {
+			err = use(s, &t)
+		}
+		if err == nil {
+			return nil
+		}
+		if !attempts.IsTemporary(err) && !errors.Is(err, coordinator.ErrSessionLost) || pause.Wait(ctx) != nil {
+			return fmt.Errorf("%s: %w", id, err)
+		}
+	}
+}

@@ -1,0 +1,236 @@
+package journal
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/task"
+)
+
+// A Store is an attempt's access to its journal. Its methods retry temporary errors until ctx is done.
+type Store interface {
+	Load(ctx context.Context) ([]Entry, error)
+	Apply(ctx context.Context, r Request) (Reply, error)
+}
+
+// A Halt is the reason why an attempt must end: a suspension, or a failure of its journal. It decides the attempt's
+// outcome, even if the function ignores it.
+type Halt struct {
+	Reason  string
+	Awaits  string // empty for a failure
+	Delay   time.Duration
+	Refused bool
+	Stale   bool
+}
+
+func (h *Halt) Error() string { return h.Reason }
+
+// Suspend returns the Halt of a task that waits for an entry.
+func Suspend(awaits string, delay time.Duration) *Halt {
+	return &Halt{Reason: WaitText(awaits), Awaits: awaits, Delay: max(delay, time.Millisecond)}
+}
+
+// Record sets the outcome of the attempt.
+func (h *Halt) Record(r *task.Attempt) {
+	r.Outcome, r.Exit, r.Signal, r.Error, r.Result = task.OutcomeFailed, 1, "", h.Reason, nil
+	r.Awaits, r.Again, r.Permanent = h.Awaits, task.Duration(h.Delay), h.Refused
+	if h.Awaits != "" {
+		r.Exit = task.ExitAgain
+	} else if h.Stale { // The report of a reassigned task is discarded.
+		r.Outcome = task.OutcomeCancelled
+	}
+}
+
+// State is the part of a [Run] that a worker passes to its next program. Fields may only be added.
+type State struct {
+	Counts map[string]int      // the calls so far, by kind and name
+	Failed map[string]Failures // by the key of the call that follows the failures
+	Halt   *Halt
+	Masked bool // a step's result contained a secret
+}
+
+// A Run is the journal's state in one attempt. It is safe for concurrent use. Its methods return no errors other than
+// a [*Halt].
+type Run struct {
+	store Store
+
+	loading chan struct{} // capacity 1; held while the two maps are filled
+	stored  map[Key]*Entry
+	retried map[string][]*Entry // the steps with failures, by name
+
+	mu    sync.Mutex
+	state State
+}
+
+// NewRun returns the Run of an attempt. Unless isReplay is true, the journal is known to be empty.
+func NewRun(s Store, isReplay bool) *Run {
+	r := &Run{store: s, loading: make(chan struct{}, 1), state: State{Counts: map[string]int{}, Failed: map[string]Failures{}}}
+	if !isReplay {
+		r.stored = map[Key]*Entry{}
+	}
+	return r
+}
+
+// Begin starts a step. If the entry is done, it has the stored result. If it has failures instead, the call fails as it
+// did in an earlier attempt. Otherwise, the caller runs the step, and calls [Run.Finish] or [Run.Fail].
+func (r *Run) Begin(ctx context.Context, name string) (Entry, error) {
+	key, err := r.next(ctx, Step, name)
+	if err != nil {
+		return Entry{}, err
+	}
+	if r.stored[key] != nil {
+		return r.replayOrApply(ctx, Request{Key: key})
+	}
+	for _, later := range r.retried[name] {
+		if later.N-later.Failed <= key.N && key.N < later.N {
+			return Entry{Key: key, Failures: later.Failures}, nil
+		}
+	}
+	return Entry{Key: key}, nil
+}
+
+// finishGrace is how long the result of a step may take to be stored after its context has ended.
+const finishGrace = 5 * time.Second
+
+// Finish stores a step's result, and returns it as every replay will.
+func (r *Run) Finish(ctx context.Context, key Key, value []byte) (Entry, error) {
+	if err := CheckSize(len(value)); err != nil {
+		return Entry{}, r.Abort(key, err)
+	}
+	patient, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer cancel(nil)
+	defer context.AfterFunc(ctx, func() {
+		_ = ctxtime.Sleep(patient, finishGrace)
+		cancel(context.Cause(ctx))
+	})()
+	r.mu.Lock()
+	failures := r.state.Failed[key.String()]
+	r.mu.Unlock()
+	return r.apply(patient, Request{Key: key, Value: value, Failures: failures})
+}
+
+// CheckSize returns an error if a value is too large.
+func CheckSize(n int) error {
+	if n > MaxValue {
+		return Refusef("the value exceeds %d MiB: store the data elsewhere and pass its location", MaxValue>>20)
+	}
+	return nil
+}
+
+// Fail notes that a step has failed. See [Failures].
+func (r *Run) Fail(key Key, reason string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	earlier := r.state.Failed[key.String()].Failed
+	delete(r.state.Failed, key.String())
+	key.N++
+	r.state.Failed[key.String()] = Failures{earlier + 1, reason}
+}
+
+// Await performs a sleep or a receive. It returns an entry that is done, or suspends the attempt.
+func (r *Run) Await(ctx context.Context, kind, name string, seconds *float64) (Entry, error) {
+	key, err := r.next(ctx, kind, name)
+	if err != nil {
+		return Entry{}, err
+	}
+	return r.replayOrApply(ctx, Request{Key: key, Seconds: seconds})
+}
+
+// next counts a call, and loads the journal if necessary.
+func (r *Run) next(ctx context.Context, kind, name string) (Key, error) {
+	r.mu.Lock()
+	r.state.Counts[kind+":"+name]++
+	key, halt := Key{kind, name, r.state.Counts[kind+":"+name]}, r.state.Halt
+	r.mu.Unlock()
+	if halt != nil {
+		return key, halt
+	}
+	if err := key.check(); err != nil {
+		return key, r.halt(&Halt{Reason: err.Error(), Refused: true})
+	}
+	if err := r.load(ctx); err != nil {
+		return key, r.Abort(key, err)
+	}
+	return key, nil
+}
+
+func (r *Run) load(ctx context.Context) error {
+	r.loading <- struct{}{}
+	defer func() { <-r.loading }()
+	if r.stored != nil {
+		return nil
+	}
+	entries, err := r.store.Load(ctx)
+	if err != nil {
+		return err
+	}
+	r.stored, r.retried = make(map[Key]*Entry, len(entries)), map[string][]*Entry{}
+	for i := range entries {
+		e := &entries[i]
+		if r.stored[e.Key] = e; e.Failed > 0 {
+			r.retried[e.Name] = append(r.retried[e.Name], e)
+		}
+	}
+	return nil
+}
+
+func (r *Run) replayOrApply(ctx context.Context, request Request) (Entry, error) {
+	if e := r.stored[request.Key]; e != nil && e.Done && e.Blob == "" {
+		return r.deliver(*e), nil
+	}
+	return r.apply(ctx, request)
+}
+
+func (r *Run) apply(ctx context.Context, request Request) (Entry, error) {
+	reply, err := r.store.Apply(ctx, request)
+	switch {
+	case err != nil:
+		return Entry{}, r.Abort(request.Key, err)
+	case !reply.Done:
+		return Entry{}, r.halt(Suspend(reply.Awaits, Duration(reply.RetryAfter)))
+	}
+	return r.deliver(reply.Entry), nil
+}
+
+func (r *Run) deliver(e Entry) Entry {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.state.Masked = r.state.Masked || e.Masked
+	return e
+}
+
+// Abort fails the attempt because of a call. The function must not continue, because the call may have taken effect.
+func (r *Run) Abort(key Key, err error) error {
+	return r.halt(&Halt{Reason: key.Label() + ": " + err.Error(), Refused: errors.Is(err, ErrRefused), Stale: errors.Is(err, ErrStale)})
+}
+
+func (r *Run) halt(h *Halt) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.state.Halt = cmp.Or(r.state.Halt, h)
+	return r.state.Halt
+}
+
+// State returns a copy of the state. A nil Run has the zero State.
+func (r *Run) State() State {
+	if r == nil {
+		return State{}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s := r.state
+	s.Counts, s.Failed = maps.Clone(s.Counts), maps.Clone(s.Failed)
+	return s
+}
+
+// Restore continues a new Run from the result of [Run.State].
+func (r *Run) Restore(s State) {
+	maps.Copy(r.state.Counts, s.Counts)
+	maps.Copy(r.state.Failed, s.Failed)
+	r.state.Halt, r.state.Masked = s.Halt, s.Masked
+}

@@ -1,0 +1,147 @@
+package parent
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+
+	"github.com/mwqueue/mw/internal/policy/journal"
+)
+
+// A JournalHost is a [Host] that supports durable functions.
+type JournalHost interface {
+	NewJournal() *journal.Run
+}
+
+// A Killer is a running command.
+type Killer interface{ Kill() }
+
+// durableState is the part of an [Attempt] that serves durable functions. The attempt's lock protects it.
+type durableState struct {
+	run     *journal.Run // nil until the task uses its journal
+	command Killer
+	live    context.Context // ends with the attempt
+	end     context.CancelFunc
+}
+
+// Journal returns the attempt's journal. The host must be a [JournalHost].
+func (a *Attempt) Journal() *journal.Run {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if d := &a.durable; d.run == nil {
+		d.run = a.host.(JournalHost).NewJournal()
+		if d.live, d.end = context.WithCancel(context.Background()); a.ended {
+			d.end()
+		}
+	}
+	return a.durable.run
+}
+
+// JournalState returns the state of the journal. It is zero for a nil Attempt, and if the journal is unused.
+func (a *Attempt) JournalState() journal.State {
+	if a == nil {
+		return journal.State{}
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.durable.run.State()
+}
+
+// KillOnHalt sets the command that is killed when the journal halts the attempt. A script can ignore an exit code or
+// trap a signal, and its exit traps must not run for a sleep.
+func (a *Attempt) KillOnHalt(command Killer) {
+	a.mu.Lock()
+	a.durable.command = command
+	a.mu.Unlock()
+	a.killIfHalted()
+}
+
+func (a *Attempt) killIfHalted() {
+	a.mu.Lock()
+	command, halt := a.durable.command, a.durable.run.State().Halt
+	a.mu.Unlock()
+	if command != nil && halt != nil {
+		command.Kill()
+	}
+}
+
+// A JournalCall is a command's call of a [journal.Run]. A step begins with a call in which N is 0. It ends with a call
+// that has its key, and either a value or an error.
+type JournalCall struct {
+	journal.Request
+	Abort string // if set, the attempt fails with this reason
+}
+
+// A JournalAnswer is the response to a [JournalCall].
+type JournalAnswer struct {
+	Entry *journal.Entry
+	Halt  *journal.Halt // The command is being killed.
+}
+
+// journalPrefix starts the line of a JournalCall, which may be as long as maxJournalCall.
+const (
+	journalPrefix  = `{"journal":`
+	maxJournalCall = 2 * journal.MaxValue
+)
+
+func (a *Attempt) answer(c *JournalCall) JournalAnswer {
+	run := a.Journal()
+	ctx := a.durable.live
+	var e journal.Entry
+	var err error
+	switch {
+	case c.Abort != "":
+		err = run.Abort(c.Key, journal.Refusef("%s", c.Abort))
+	case c.Kind != journal.Step:
+		e, err = run.Await(ctx, c.Kind, c.Name, c.Seconds)
+	case c.N == 0:
+		e, err = run.Begin(ctx, c.Name)
+	case c.Error != "":
+		run.Fail(c.Key, c.Error)
+	default:
+		e, err = run.Finish(ctx, c.Key, c.Value)
+	}
+	halt, halted := errors.AsType[*journal.Halt](err)
+	if halted {
+		a.killIfHalted()
+	}
+	return JournalAnswer{&e, halt}
+}
+
+// CallJournal performs a call on the worker.
+func (c *Conn) CallJournal(call JournalCall) (a JournalAnswer, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err = json.NewEncoder(c.conn).Encode(request{Journal: &call}); err == nil {
+		err = c.responses.Decode(&a)
+	}
+	if err == nil && a.Entry == nil {
+		err = errors.New("the worker does not support durable functions: upgrade it to mw 1.2")
+	}
+	return a, err
+}
+
+// StepVariable holds the key of the step that a command runs in.
+const StepVariable = "MW_DURABLE_STEP"
+
+// InStep returns the parent for the children that one step submits. They are counted separately, because a replay
+// skips the step. An empty key leaves p unchanged.
+func InStep(p Parent, key string) Parent {
+	if p == nil || key == "" {
+		return p
+	}
+	return stepParent{p, key}
+}
+
+type stepParent struct {
+	Parent
+	key string
+}
+
+func (p stepParent) Adopt(digests []string) (Adoption, error) {
+	scoped := make([]string, len(digests))
+	for i, digest := range digests {
+		scoped[i] = journal.Hash(p.key + "/" + digest)
+	}
+	return p.Parent.Adopt(scoped)
+}

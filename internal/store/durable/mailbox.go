@@ -1,0 +1,91 @@
+package durable
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/task"
+)
+
+// A Message is a value for one receive of a task.
+type Message struct {
+	Topic string
+	Key   string // the idempotency key within the task and the topic
+	Value []byte
+}
+
+// ErrFinished means that a message's task has finished.
+var ErrFinished = errors.New("the task has finished")
+
+// Send appends a message with a key to a task's mailbox. A repeated message succeeds without an effect, even after the
+// task has finished.
+func Send(ctx context.Context, s *coordinator.Session, blobs Blobs, to task.ID, spec *task.Spec, m Message) error {
+	id := journal.Of(to, spec)
+	mailbox, sent := journal.MailboxPath(id), journal.SentPath+"/"+string(id)
+	receipt, digest := sent+"/"+journal.Hash(m.Topic+"\n"+m.Key), journal.Hash(string(m.Value))
+	return retryConflicts(func() error {
+		// The receipt is read last, because the task may finish as soon as it has the message.
+		got := s.ReadEach(ctx, []coordinator.Read{
+			coordinator.ReadExists(task.StatusPath(to)), coordinator.ReadExists(task.Path(to)),
+			coordinator.ReadExists(mailbox), coordinator.ReadExists(sent), coordinator.ReadData(receipt),
+		})
+		isFinished, unread, all, earlier := got[0].Err == nil || got[1].Err != nil, got[2], got[3], got[4]
+		switch err := readError(got...); {
+		case err != nil:
+			return err
+		case earlier.Err == nil && string(earlier.Bytes) == digest:
+			return nil
+		case earlier.Err == nil:
+			return journal.Refusef("the key %.80q belongs to a message with another value: use a new key", m.Key)
+		case isFinished:
+			return ErrFinished
+		case unread.Stat.NumChildren >= journal.MaxUnread:
+			return journal.Refusef("the task has %d unread messages: send again after it has received some", journal.MaxUnread)
+		case all.Stat.NumChildren >= journal.MaxMessages:
+			return journal.Refusef("the task has reached its limit of %d messages: continue the work in a new task", journal.MaxMessages)
+		}
+		content, err := newContent(ctx, blobs, id, m.Value)
+		if err != nil {
+			return err
+		}
+		return commit(ctx, s, append(slices.Concat(wakeOps(to), dirOps(mailbox, unread.Err, spec), dirOps(sent, all.Err, spec)),
+			coordinator.CreateOp(receipt, []byte(digest), coordinator.Persistent),
+			coordinator.CreateOp(mailbox+"/"+journal.MessagePrefix(m.Topic), encode(content), coordinator.Sequential))...)
+	})
+}
+
+// Skip ends the wait in [task.Attempt].Awaits as if its deadline had passed. It does nothing if that wait is over.
+func Skip(ctx context.Context, s *coordinator.Session, to task.ID, spec *task.Spec, awaits string) (skipped bool, err error) {
+	id := journal.Of(to, spec)
+	key, _ := journal.ParseKey(awaits)
+	err = retryConflicts(func() error {
+		wait, err := ReadWait(ctx, s, id, awaits)
+		if skipped = !wait.IsOver; err != nil || !skipped {
+			return err
+		}
+		mailbox := journal.MailboxPath(id)
+		_, _, err = s.Get(ctx, mailbox)
+		return commit(ctx, s, append(slices.Concat(wakeOps(to), dirOps(mailbox, err, spec)),
+			coordinator.CreateOp(mailbox+"/"+journal.SkipName(key), nil, coordinator.Persistent))...)
+	})
+	return skipped, err
+}
+
+// wakeOps makes the master read a task's wait again.
+func wakeOps(id task.ID) []coordinator.Op {
+	return []coordinator.Op{
+		coordinator.CheckOp(task.Path(id), coordinator.AnyVersion),
+		coordinator.CreateOp(journal.WakeupsPath+"/"+string(id)+"_", nil, coordinator.Sequential),
+	}
+}
+
+// dirOps creates one of a task's directories if a read has not found it.
+func dirOps(path string, readErr error, spec *task.Spec) []coordinator.Op {
+	if readErr == nil {
+		return nil
+	}
+	return []coordinator.Op{coordinator.CreateOp(path, encode(head{Root: spec.RetryRoot}), coordinator.Persistent)}
+}

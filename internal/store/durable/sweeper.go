@@ -1,0 +1,140 @@
+package durable
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/task"
+)
+
+// A Sweeper deletes the journals and messages of tasks that have left both the queue and the history.
+type Sweeper struct {
+	Session *coordinator.Session
+	Term    *coordinator.Term
+
+	// A task must be missing in two consecutive sweeps, because the retry index lags behind a resume.
+	missing map[task.ID]bool
+	blocks  map[task.Seq]*archivedSet // saves the reads of unchanged history blocks
+}
+
+// An archivedSet lists the tasks in one version of a history block.
+type archivedSet struct {
+	mzxid int64
+	has   [task.HistoryBlock]bool
+}
+
+// Sweep makes one pass, and returns the number of journals that it found. It makes no request per existing task.
+func (w *Sweeper) Sweep(ctx context.Context) (journals int, err error) {
+	reads := make([]coordinator.Read, len(taskDirs))
+	for i, dir := range taskDirs {
+		reads[i] = coordinator.ReadChildren(dir)
+	}
+	dirs, missing := w.Session.ReadEach(ctx, reads), make(map[task.ID]bool)
+	for _, dir := range dirs {
+		for _, name := range dir.Names {
+			missing[task.ID(name)] = true
+		}
+	}
+	journals = len(dirs[0].Names)
+	if err := readError(dirs...); err != nil || len(missing) == 0 {
+		return journals, err
+	}
+	if err := w.dropExisting(ctx, missing); err != nil {
+		return journals, err
+	}
+	earlier := w.missing
+	w.missing = missing
+	for i, dir := range dirs {
+		gone := slices.DeleteFunc(dir.Names, func(name string) bool { return !missing[task.ID(name)] || !earlier[task.ID(name)] })
+		for some := range slices.Chunk(gone, deleteBatch) {
+			err = cmp.Or(w.deleteUnlessResumed(ctx, taskDirs[i], some), err)
+		}
+	}
+	return journals, err
+}
+
+// dropExisting removes the tasks that exist from a set. It reads the history last, because tasks only move there.
+func (w *Sweeper) dropExisting(ctx context.Context, ids map[task.ID]bool) error {
+	live, _, err := w.Session.Children(ctx, task.TasksPath)
+	if err != nil {
+		return err
+	}
+	for _, name := range live {
+		delete(ids, task.ID(name))
+	}
+	blocks := make(map[task.Seq]*archivedSet)
+	for id := range ids {
+		n, _ := id.Seq()
+		if block := n / task.HistoryBlock; blocks[block] == nil {
+			if blocks[block], err = w.readBlock(ctx, block); err != nil {
+				return err
+			}
+		}
+	}
+	w.blocks = blocks
+	maps.DeleteFunc(ids, func(id task.ID, _ bool) bool {
+		n, isTask := id.Seq()
+		return !isTask || blocks[n/task.HistoryBlock].has[n%task.HistoryBlock]
+	})
+	return nil
+}
+
+func (w *Sweeper) readBlock(ctx context.Context, block task.Seq) (*archivedSet, error) {
+	path := task.HistoryBlockPath(block)
+	stat, exists, err := w.Session.Exists(ctx, path)
+	if err != nil || !exists {
+		return new(archivedSet), err
+	}
+	if known := w.blocks[block]; known != nil && known.mzxid == stat.Mzxid {
+		return known, nil
+	}
+	got := w.Session.GetEach(ctx, []string{path})[0]
+	set, history := &archivedSet{mzxid: got.Stat.Mzxid}, task.ParseHistory(block, got.Bytes)
+	for i := range task.Seq(task.HistoryBlock) {
+		_, set.has[i] = history.Find(block*task.HistoryBlock + i)
+	}
+	return set, readError(got)
+}
+
+// deleteUnlessResumed deletes the directories of missing tasks, unless a retry in their family may continue them.
+func (w *Sweeper) deleteUnlessResumed(ctx context.Context, dir string, names []string) error {
+	paths := childPaths(dir, names)
+	heads := w.Session.GetEach(ctx, paths)
+	var reads []coordinator.Read
+	for i, got := range heads {
+		h := head{Root: task.ID(names[i])}
+		_ = json.Unmarshal(got.Bytes, &h) // The default suits a damaged head.
+		reads = append(reads, coordinator.ReadExists(task.RetriesPath+"/"+string(h.Root)), coordinator.ReadChildren(paths[i]))
+	}
+	got := w.Session.ReadEach(ctx, reads)
+	if err := cmp.Or(readError(heads...), readError(got...)); err != nil {
+		return err
+	}
+	var garbage []string
+	for i, path := range paths {
+		if retries, children := got[2*i], got[2*i+1]; retries.Err != nil && children.Err == nil {
+			garbage = append(append(garbage, childPaths(path, children.Names)...), path)
+		}
+	}
+	return Delete(ctx, w.Term, garbage)
+}
+
+const deleteBatch = 400
+
+// Delete deletes znodes in order, in as many transactions as necessary.
+func Delete(ctx context.Context, term *coordinator.Term, paths []string) error {
+	for some := range slices.Chunk(paths, deleteBatch) {
+		ops := make([]coordinator.Op, len(some))
+		for i, path := range some {
+			ops[i] = coordinator.DeleteOp(path, coordinator.AnyVersion)
+		}
+		if err := term.Write(ctx, ops...); err != nil {
+			return err
+		}
+	}
+	return nil
+}

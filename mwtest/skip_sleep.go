@@ -1,0 +1,30 @@
+package mwtest
+
+import (
+	"errors"
+	"testing/synctest"
+	"time"
+
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/task"
+)
+
+// SkipSleep ends a task's [mw.Sleep], or makes its [mw.Receive] time out. Unlike [Queue.Advance], it does not make
+// schedules and other tasks due. It first waits about an hour of virtual time at most for the task to be suspended, and
+// takes one more second so that the task can continue.
+func (q *Queue) SkipSleep(id string) {
+	q.t.Helper()
+	parsed, err := task.ParseID(id)
+	q.must(err)
+	synctest.Wait()
+	for pause := time.Millisecond; ; pause *= 2 {
+		err = ops.Direct{Client: q.tasks}.Wake(q.t.Context(), parsed)
+		if !errors.Is(err, journal.ErrNotSuspended) || pause > time.Hour {
+			break
+		}
+		q.Advance(pause)
+	}
+	q.must(err)
+	q.Advance(noticeTime)
+}

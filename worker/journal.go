@@ -1,0 +1,58 @@
+package worker
+
+import (
+	"context"
+	"strings"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/store/durable"
+	"github.com/mwqueue/mw/internal/syntax/mask"
+	"github.com/mwqueue/mw/task"
+)
+
+// NewJournal implements [parent.JournalHost].
+func (h parentHost) NewJournal() *journal.Run {
+	a := h.attempt
+	isReplay := durable.IsReplay(&a.spec, a.number)
+	of := durable.Attempt{Task: a.task, Spec: &a.spec, Instance: a.instance, Fence: a.fence, Mask: a.mask, Blobs: h.w.blobs}
+	return journal.NewRun(journalStore{durable.NewWriter(of, !isReplay), &h.w.current}, isReplay)
+}
+
+// A journalStore implements [journal.Store] in the worker's current session.
+type journalStore struct {
+	writer   *durable.Writer
+	sessions *sessionFeed
+}
+
+func (j journalStore) Load(ctx context.Context) (entries []journal.Entry, err error) {
+	err = j.sessions.retry(ctx, func(s *coordinator.Session) error {
+		entries, err = j.writer.Load(ctx, s)
+		return err
+	})
+	return entries, err
+}
+
+func (j journalStore) Apply(ctx context.Context, r journal.Request) (reply journal.Reply, err error) {
+	err = j.sessions.retry(ctx, func(s *coordinator.Session) error {
+		reply, err = j.writer.Apply(ctx, s, r)
+		return err
+	})
+	return reply, err
+}
+
+// recordJournal overrides the outcome of an attempt that its journal has halted. The cause parameter is the reason
+// why the worker has stopped the attempt, or nil.
+func (a *attempt) recordJournal(cause error, r *task.Attempt) {
+	state := a.parent.JournalState()
+	if state.Masked {
+		const warning = "a step's result contained the value of a secret, which was replaced with " + mask.Replacement
+		r.Warning = strings.TrimSuffix(warning+"; "+r.Warning, "; ")
+	}
+	if state.Halt == nil || r.Outcome != task.OutcomeDone && r.Outcome != task.OutcomeFailed {
+		return
+	}
+	if state.Halt.Record(r); cause != nil && r.Awaits == "" {
+		r.Outcome = outcomeOf(cause)
+	}
+}
