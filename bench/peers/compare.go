@@ -15,7 +15,7 @@ import (
 )
 
 // allFigures lists the values of -figures, in measurement order.
-var allFigures = []string{"latency", "rest", "single", "batch", "waiting", "command", "submit", "sets"}
+var allFigures = []string{"latency", "chain", "rest", "single", "batch", "sustained", "waiting", "command", "submit", "sets"}
 
 // values maps the key of a table row to its measurement.
 type values map[string]float64
@@ -69,7 +69,9 @@ type group struct {
 var groups = []group{
 	// Latency gets its own trial, because it leaves a variable number of finished tasks behind.
 	{[]string{"latency"}, measureTasks, true},
+	{[]string{"chain"}, measureTasks, false},
 	{[]string{"rest", "single", "batch"}, measureTasks, false},
+	{[]string{"sustained"}, measureTasks, false},
 	// The "waiting" metric gets its own trial, so that its slow setup is not repeated when another
 	// metric is noisy.
 	{[]string{"waiting"}, measureTasks, true},
@@ -177,7 +179,9 @@ var taskFigures = map[string]func(context.Context, *trial, queue, values) error{
 		v["batch"], err = throughput(ctx, q, t.cfg.tasks, batchSize)
 		return err
 	},
-	"waiting": measureWaiting,
+	"waiting":   measureWaiting,
+	"sustained": measureSustained,
+	"chain":     measureChain,
 }
 
 // measureSingle measures the rate of single submits, and the CPU time per task of each role.

@@ -75,7 +75,7 @@ func runCompare(ctx context.Context, args []string) error {
 	mode := f.String("mode", "queues", "run this `benchmark`: queues, utilization, workflow or commands")
 	f.IntVar(&cfg.workers, "workers", 1000, "in mode utilization, run `N` workers for 1 s tasks, and proportionally fewer for shorter tasks")
 	f.IntVar(&cfg.workerSlots, "worker-slots", 2, "in mode utilization, give each worker `N` slots")
-	f.DurationVar(&cfg.window, "window", 10*time.Second, "in mode utilization, measure for this `duration`")
+	f.DurationVar(&cfg.window, "window", 10*time.Second, "measure the sustained rate and the utilization for this `duration`")
 	f.IntVar(&cfg.steps, "steps", 10_000, "in mode workflow, give each workflow `N` steps")
 	f.IntVar(&cfg.commands, "commands", 4000, "in mode commands, run `N` commands, or a fiftieth as many on Slurm")
 	asJSON := f.Bool("json", false, "print JSON")

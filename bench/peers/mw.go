@@ -23,7 +23,7 @@ var (
 
 func mwOn(name string, service func(*trial) (string, error), programs ...program) kind {
 	return kind{
-		name: name, programs: programs, figures: append([]string{"rest", "waiting", "command", "submit"}, common...),
+		name: name, programs: programs, figures: append([]string{"chain", "rest", "waiting", "command", "submit"}, common...),
 		done: "the client has its result",
 		work: mwWork, service: service,
 		start: func(ctx context.Context, t *trial) (queue, error) {

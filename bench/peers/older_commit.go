@@ -19,7 +19,8 @@ func measureCommit(ctx context.Context, cfg config, k kind) (values, string, err
 		return nil, "", err
 	}
 	cmd := exec.CommandContext(ctx, filepath.Join(bin, "peers"), "-json", "-queues", strings.TrimSuffix(k.name, "@"+k.commit), "-figures", strings.Join(k.wanted(cfg), ","), "-rounds", "1",
-		"-tries", fmt.Sprint(cfg.tries), "-tasks", fmt.Sprint(cfg.tasks), "-waiting", fmt.Sprint(cfg.waiting), "-mw", filepath.Join(bin, "mw"), "-programs", cfg.programs, "-dir", cfg.dir)
+		"-tries", fmt.Sprint(cfg.tries), "-tasks", fmt.Sprint(cfg.tasks), "-waiting", fmt.Sprint(cfg.waiting),
+		"-window", cfg.window.String(), "-mw", filepath.Join(bin, "mw"), "-programs", cfg.programs, "-dir", cfg.dir)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // lets the command stop its processes
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
@@ -54,7 +55,7 @@ func buildCommit(ctx context.Context, programs, commit string) (string, error) {
 			git -C ../.. archive "$1" | tar x -C "$0"
 			(cd "$0" && go build -o bin/mw ./cmd/mw)
 		fi
-		mkdir -p "$0/internal" && cp -R ../../internal/sys/cpusteal ../../internal/testing/slurmcluster "$0/internal"
+		(cd ../.. && cp -R --parents internal/sys/cpusteal internal/testing/slurmcluster "$0")
 		cp go.sum "$0/bin/peers.sum"
 		sed "s|=> \.\./\.\.$|=> $0|" go.mod > "$0/bin/peers.mod"
 		GOWORK=off go build -mod=mod -modfile="$0/bin/peers.mod" -o "$0/bin/peers" .`

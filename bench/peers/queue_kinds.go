@@ -54,7 +54,7 @@ type replicatedQueue interface {
 }
 
 // common lists the metrics of a queue that supports both single and batch submits.
-var common = []string{"single", "batch", "latency"}
+var common = []string{"single", "sustained", "batch", "latency"}
 
 // kinds lists the queues in the order of the table's columns.
 var kinds = []kind{mwKind, mwThree, mwApache, natsKind, natsThree, asynqKind, beanstalkdKind, riverKind, rabbitmqKind, rabbitmqThree}
@@ -81,7 +81,9 @@ func kindsOf(list string) ([]kind, error) {
 		if earlier && (commit == "" || k.service == nil) {
 			return nil, fmt.Errorf("%q: only mw can be measured at a commit, for example mw@51893a46", name)
 		}
-		k.name, k.commit = name, commit
+		if k.name, k.commit = name, commit; earlier { // the commit may lack workflows
+			k.figures = slices.DeleteFunc(slices.Clone(k.figures), func(name string) bool { return name == "chain" })
+		}
 		found = append(found, k)
 	}
 	return found, nil

@@ -43,7 +43,23 @@ func newReport(cfg config) *report {
 // finish computes the medians of the completed rounds.
 func (r *report) finish() {
 	for i := range r.Queues {
+		r.compareWithCommit(r.Queues[i])
 		r.Queues[i].Values = medians(r.Queues[i].rounds)
+	}
+}
+
+// compareWithCommit adds a ratio to each round of an earlier commit: the CPU time per task of the working tree in
+// that round, divided by the commit's CPU time.
+func (r *report) compareWithCommit(old queueResult) {
+	name, _, isCommit := strings.Cut(old.Name, "@")
+	i := slices.IndexFunc(r.Queues, func(m queueResult) bool { return m.Name == name })
+	if !isCommit || i < 0 {
+		return
+	}
+	for round, current := range r.Queues[i].rounds {
+		if round < len(old.rounds) && old.rounds[round]["processor"] > 0 {
+			old.rounds[round]["processor_ratio"] = current["processor"] / old.rounds[round]["processor"]
+		}
 	}
 }
 
@@ -65,17 +81,24 @@ func medians(rounds []values) values {
 
 // rows lists the table's rows with their number formats.
 var rows = []struct{ value, title, format string }{
+	{"sustained", "sustained tasks a second", "%.0f"},
+	{"sustained_ratio", "  relative to a new cluster", "%.2f"},
+	{"sustained_processor", "  CPU time per task, µs", "%.0f"},
+	{"sustained_archived", "  tasks archived per task run", "%.2f"},
 	{"single", "single tasks a second", "%.0f"},
 	{"processor", "  CPU time per task, µs", "%.0f"},
 	{"processor_servers", "    servers", "%.0f"},
 	{"processor_master", "    master", "%.0f"},
 	{"processor_worker", "    worker", "%.0f"},
 	{"processor_client", "    client", "%.0f"},
+	{"processor_ratio", "  CPU time, working tree / this commit", "%.2f"},
 	{"cores", "  busy cores", "%.2f"},
 	{"batch", "in batches of 100, a second", "%.0f"},
 	{"p50", "submit to result, p50, ms", "%.2f"},
 	{"p99", "  p99, ms", "%.2f"},
 	{"stolen_idle", "  CPU steal, %", "%.0f"},
+	{"chain", "time per step of a chain, ms", "%.2f"},
+	{"chain_ratio", "  relative to one task's p50", "%.2f"},
 	{"waiting", "rate beside %d waiting / alone", "%.2f"},
 	{"stolen_waiting", "  CPU steal, %", "%.0f"},
 	{"command", "/bin/true a second, 4 slots", "%.0f"},

@@ -101,3 +101,13 @@ func TestCounterAnswersOnce(t *testing.T) {
 		t.Errorf("answers = %q, want %q", got, want)
 	}
 }
+
+func TestCPURatioComparesTheSameRounds(t *testing.T) {
+	r := report{Queues: []queueResult{
+		{Name: "mw@51893a46", rounds: []values{{"processor": 100}, {"processor": 200}, {"processor": 400}}},
+		{Name: "mw", rounds: []values{{"processor": 50}, {"processor": 300}, {"processor": 200}, {"processor": 1}}},
+	}}
+	if r.finish(); r.Queues[0].Values["processor_ratio"] != 0.5 {
+		t.Errorf("values = %v, want the ratio 0.5", r.Queues[0].Values)
+	}
+}

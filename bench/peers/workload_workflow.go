@@ -30,12 +30,32 @@ var shapes = []struct {
 		}
 		return all
 	}},
-	{"chain", func(i, _ int) []int {
-		if i == 0 {
-			return nil
-		}
-		return []int{i - 1}
-	}},
+	{"chain", afterPrevious},
+}
+
+func afterPrevious(i, _ int) []int {
+	if i == 0 {
+		return nil
+	}
+	return []int{i - 1}
+}
+
+// measureChain compares the time per step of a chain, including its submit, with the latency of a single task. It
+// measures the latency both before and after the chain, because a machine's speed can change within seconds.
+func measureChain(ctx context.Context, t *trial, q queue, v values) error {
+	const steps = 1000
+	before, _, err := latency(ctx, q, steps/2)
+	if err != nil {
+		return err
+	}
+	run := make(values)
+	if err := runWorkflow(ctx, t, steps, afterPrevious, run); err != nil {
+		return err
+	}
+	after, _, err := latency(ctx, q, steps/2)
+	perStep := run["total"] / steps
+	v["chain"], v["chain_ratio"] = perStep*1e3, 2*perStep/(before+after).Seconds()
+	return err
 }
 
 func workflowWorkload(config) *workload {
@@ -61,16 +81,21 @@ Layers have %d steps, each of which depends on two steps of the previous layer. 
 }
 
 func measureWorkflow(ctx context.Context, t *trial, after func(i, n int) []int, v values) error {
-	n, file := t.cfg.steps, filepath.Join(t.dir, "workflow.json")
-	if err := writeWorkflow(file, n, after); err != nil {
-		return err
-	}
 	q, err := t.kind.start(ctx, t)
 	if err != nil {
 		return err
 	}
 	defer q.close()
 	if err := warm(ctx, q); err != nil {
+		return err
+	}
+	return runWorkflow(ctx, t, t.cfg.steps, after, v)
+}
+
+// runWorkflow runs a workflow of n steps on the trial's cluster.
+func runWorkflow(ctx context.Context, t *trial, n int, after func(i, n int) []int, v values) error {
+	file := filepath.Join(t.dir, "workflow.json")
+	if err := writeWorkflow(file, n, after); err != nil {
 		return err
 	}
 	before, err := t.cpuByProcess()
