@@ -274,6 +274,30 @@ func (h *History) Having(text string) []Finished {
 	return all
 }
 
+// Keyed returns the tasks whose idempotency keys may have znodes; see [HasKeyNode]. It does not decode the records
+// that have generated keys.
+func (h *History) Keyed() (keyed []Finished) {
+	for i, line := range h.lines {
+		if line == nil || hasGeneratedKey(line) {
+			continue
+		}
+		if f, ok := h.Find(h.n*HistoryBlock + Seq(i)); ok {
+			keyed = append(keyed, f)
+		}
+	}
+	return keyed
+}
+
+// hasGeneratedKey reports whether a history line begins with an ID and with a spec whose key is from [MakeKey].
+func hasGeneratedKey(line []byte) bool {
+	s := scanner{rest: line}
+	if !s.literal(`{"id":`) || !s.quoted() || !s.literal(`,"spec":{"key":"`) {
+		return false
+	}
+	key, _, _ := bytes.Cut(s.rest, []byte(`"`))
+	return !HasKeyNode(string(key))
+}
+
 // Add stores f, reduced by [Finished.Short], replacing any record with the same ID. It panics if
 // the task belongs to another block.
 //

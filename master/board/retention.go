@@ -92,6 +92,10 @@ const (
 	busyTasks = 1000
 	busyExtra = 10_000
 
+	// busySlack is the margin on minRetention in a busy cluster. Without it, each batch would hold only the few
+	// tasks that reached minRetention during the previous batch, and would compress a whole block again.
+	busySlack = 250 * time.Millisecond
+
 	// The history is first trimmed when a term has lasted for trimAfter, and then at intervals of
 	// trimEvery.
 	trimAfter = time.Minute
@@ -145,12 +149,16 @@ func (rt *retention) dueMoves() (out []Move) {
 	out = rt.dueResults(out)
 	excess := rt.excess()
 	slack := rt.maxAge / ageSlack // only the first task of a batch must exceed the age limit by this margin
+	shortest := minRetention
+	if excess >= busyExtra && rt.busyFor() > 0 {
+		shortest += busySlack
+	}
 	for len(out) < retireBatch && len(rt.order) > 0 && !rt.deps.isIncomplete() {
 		e := rt.order[0]
 		if r := rt.units.get(e.unit); r != nil && r.state == ended && !rt.deps.pin(e) {
 			keep := rt.maxAge + slack
 			if excess > 0 {
-				keep = min(keep, minRetention)
+				keep = min(keep, shortest)
 			}
 			if rest := keep - c.serviceNow().Sub(time.UnixMilli(e.since)); rest > 0 {
 				c.wakeAt(c.now.Add(rest))
@@ -160,13 +168,18 @@ func (rt *retention) dueMoves() (out []Move) {
 			if rt.results.maxBytes > 0 {
 				m.KeepResultsSince = max(1, c.serviceNow().Add(-rt.maxAge).UnixMilli())
 			}
+			if shortest > minRetention {
+				out = slices.Grow(out, retireBatch)
+			}
 			out = append(out, m)
-			slack = 0
+			slack, shortest = 0, minRetention
 			excess--
 		}
 		rt.order = rt.order[1:]
 	}
-	out = append(rt.earlyMoves(), out...)
+	if early := rt.earlyMoves(); len(early) > 0 {
+		out = append(early, out...)
+	}
 	rt.inFlight = len(out)
 	return out
 }

@@ -86,11 +86,7 @@ func (p *pipeline) sendBlock(ctx context.Context, tasks []*finished) (unsent []*
 	block, path := task.ParseHistory(n, nil), task.HistoryBlockPath(n)
 	var written task.HistoryTotal
 	for version := int32(-1); len(tasks) > 0; version++ {
-		// The smaller part goes first, because the second transaction compresses it again.
-		count := batchSize(tasks)
-		if count < len(tasks) {
-			count = min(count, len(tasks)-count)
-		}
+		count := firstPart(tasks)
 		s := &step{tasks: tasks[:count]}
 		keyOps, err := p.h.keyOps(ctx, s.tasks)
 		if err != nil {

@@ -124,7 +124,7 @@ func (h *History) CarryOut(ctx context.Context, moves []board.Move) (out []board
 // their outcomes to out.
 func (h *History) retireAll(ctx context.Context, tasks []*finished, out []board.Outcome) (_ []board.Outcome, err error) {
 	for len(tasks) > 0 {
-		n, most := blockOf(tasks[0]), batchSize(tasks)
+		n, most := blockOf(tasks[0]), firstPart(tasks)
 		if out, err = h.retire(ctx, n, slices.Clone(tasks[:most]), out); err != nil {
 			return out, err
 		}
@@ -150,6 +150,16 @@ func endsTerm(err error) bool {
 }
 
 func blockOf(t *finished) task.Seq { return task.HistoryOf(t.move.Unit.Task) }
+
+// firstPart is like batchSize. If a block needs two transactions, the smaller part goes first, because the second
+// transaction compresses it again.
+func firstPart(tasks []*finished) int {
+	n := batchSize(tasks)
+	if n < len(tasks) && blockOf(tasks[n]) == blockOf(tasks[0]) {
+		return min(n, batchSize(tasks[n:]))
+	}
+	return n
+}
 
 // batchSize returns how many tasks from the front of the list belong to the same history block and
 // fit into one transaction. The result is at least 1.

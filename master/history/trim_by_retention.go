@@ -176,7 +176,7 @@ func (h *History) deleteStored(ctx context.Context, b storedBlock) error {
 	if b.stat.Czxid == 0 {
 		return nil
 	}
-	if err := h.freeKeys(ctx, b.tasks.Having("key")); err != nil {
+	if err := h.freeKeys(ctx, b.tasks.Keyed()); err != nil {
 		return err
 	}
 	total := h.total

@@ -63,7 +63,7 @@ func (h *History) readCharges(ctx context.Context, f *finished, spec *task.Spec)
 // writeCharged commits ops, and adds the charges to the daily totals in the same transaction. If an ACL denies
 // access to the totals, the tasks are still deleted.
 func (h *History) writeCharged(ctx context.Context, charges []charge, ops []coordinator.Op) error {
-	var rows []usage.Row
+	rows := make([]usage.Row, 0, len(charges))
 	for _, c := range charges {
 		rows = append(rows, c.rows...)
 	}
