@@ -326,6 +326,10 @@ func (w *directoryWatch) readDue(ctx context.Context, u *DirectoryUpdate) {
 		}
 		r.pause.Reset()
 		r.earliest = began.Add(readInterval(min(took, baseReadCost+time.Duration(len(got.Names))*nameCost)))
+		// A worker that runs a chain of tasks has such a list. A pause would add a timer's lateness of 1 ms to each task.
+		if len(batch) == 1 && r.op == zkconn.GetChildren && len(got.Names) <= 1 {
+			r.earliest = began
+		}
 		if got.watch == nil {
 			w.schedule(r, pollAt)
 		} else if got.watch != r.current { // a periodic read returns the watch that is already set

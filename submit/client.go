@@ -79,6 +79,7 @@ type Client struct {
 	singles     coalescer[singleCreate, createResult]    // batches single-task submits that have no idempotency key
 	completions coalescer[task.ID, taskstore.Completion] // batches reads of task results
 	leader      coalescer[struct{}, leaderInfo]          // batches reads of the master's term
+	lastLeader  atomic.Pointer[leaderInfo]               // the latest of those reads
 	keyProbes   coalescer[*batch, keyProbe]              // batches the first reads of submits with idempotency keys
 
 	sealKey seal.KeyCache

@@ -194,6 +194,14 @@ func (sub *submission) checkCapabilities(ctx context.Context, s *coordinator.Ses
 	if len(sub.b.requires) == 0 {
 		return nil
 	}
+	// A chain of steps needs one transaction per step. The first try of each relies on the previous read of the term.
+	if last := sub.c.lastLeader.Load(); last != nil && sub.b.reusesTerm && sub.leader == nil {
+		sub.b.reusesTerm = false
+		if term, err := last.supports(sub.b.requires); err == nil && term != coordinator.AnyVersion {
+			sub.b.term = term
+			return nil
+		}
+	}
 	var err error
 	if leader := sub.leader; leader != nil {
 		sub.leader = nil
@@ -212,6 +220,7 @@ func (c *Client) checkMasterSupports(ctx context.Context, s *coordinator.Session
 	if err != nil {
 		return 0, fmt.Errorf("submit: read the master's term: %w", err)
 	}
+	c.lastLeader.Store(&now)
 	return now.supports(capabilities)
 }
 

@@ -62,6 +62,8 @@ type batch struct {
 	requires []string
 	term     int32
 
+	reusesTerm bool // the next try need not read the term; see checkCapabilities
+
 	// The "sent" field is true if a create request was sent and its reply was lost. The "joined"
 	// field is true if the tasks already existed because another submit had created them.
 	sent, joined bool
@@ -122,6 +124,7 @@ func newBatches(specs []task.Spec) ([]*batch, error) {
 		if keyed && !b.keyed {
 			b.keyed, b.submitID = true, rand.Text()[:16]
 		}
+		b.reusesTerm = spec.HeldWith != ""
 		b.keysExpire = b.keysExpire || spec.Unique || spec.KeyFor != 0
 		b.needsScan = b.needsScan || keyed && mayLackNode(spec.Key)
 		b.reusesGeneratedKey = b.reusesGeneratedKey || keyed && !task.HasKeyNode(spec.Key)

@@ -9,6 +9,29 @@ type After struct {
 	Each Each   `json:"each,omitempty"`
 }
 
+// scanAfter decodes a list of dependencies for scanFields. It rejects a repeated field, which encoding/json merges.
+func scanAfter(value []byte, to *[]After) bool {
+	if *to != nil {
+		return false
+	}
+	*to = []After{}
+	s := scanner{rest: value}
+	return s.list(0, func(value []byte) bool {
+		*to = append(*to, After{})
+		return scanFields(value, (*to)[len(*to)-1].scan)
+	})
+}
+
+func (a *After) scan(name, value []byte) bool {
+	switch string(name) {
+	case "task":
+		return scanString(value, &a.Task)
+	case "if":
+		return scanString(value, &a.If)
+	}
+	return false
+}
+
 // Ending is a dependency condition: the outcome that a dependency must have for its dependent task
 // to start.
 type Ending string

@@ -45,10 +45,15 @@ func TestMostRecordsAreReadWithoutReflection(t *testing.T) {
 	if _, ok, _ := checkScan(t, Attempt{Worker: "w", Started: now, Ended: now, Outcome: OutcomeDone, Exit: 3, Stdout: Tail("a b\n"), StdoutBytes: 3}.Encode()); !ok {
 		t.Error("attempt")
 	}
+	step := Spec{Handler: "h", After: []After{{Task: "a"}, {Task: "b", If: IfAny}}, HeldWith: "w", StepOf: "w", Step: "s"}.Encode()
+	if _, _, ok := checkScan(t, step); !ok {
+		t.Errorf("step %s", step)
+	}
 	for _, unusual := range []string{
 		"", "{", "{}x", `{"a":1}`, `{"key":"a",}`, `{"key":"a"}}`, `{"key":"a" }`, `{"key":null}`, `{"Key":"a"}`, "{\"key\":\"\xff\"}",
 		`{"key":"\x"}`, `{"key":"\u12"}`, `{"key":"\u12g4"}`, `{"key":"a\"}`, `{"key":"a\`, `{"k\u0065y":"a"}`, `{"payload":"\q"}`,
 		`{"retries":01}`, `{"retries":1.5}`, `{"retries":1e2}`, `{"retries":99999999999999999999}`, `{"payload":{a}}`, `{"payload":[1,]}`, `{"payload":tru}`,
+		`{"after":null}`, `{"after":[null]}`, `{"after":[{"if":"any"}],"after":[{"task":"a"}]}`,
 		`{"payload":-}`, `{"payload":1.}`, `{"payload":1e}`, `{"argv":["a",1]}`, `{"argv":"a"}`, `{"payload":` + strings.Repeat("[", 30) + strings.Repeat("]", 30) + "}",
 	} {
 		if a, b, c := checkScan(t, []byte(unusual)); a || b || c {

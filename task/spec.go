@@ -320,6 +320,14 @@ func (s *Spec) scan(name, value []byte) bool {
 		return scanString(value, &s.Control)
 	case "task":
 		return scanString(value, &s.Task)
+	case "after":
+		return scanAfter(value, &s.After)
+	case "held_with":
+		return scanString(value, &s.HeldWith)
+	case "step_of":
+		return scanString(value, &s.StepOf)
+	case "step":
+		return scanString(value, &s.Step)
 	case "retries":
 		return scanNumber(value, &s.Retries)
 	case "requires":
@@ -452,6 +460,13 @@ func checkTextPairs(pairs map[string]string) (err error) {
 // checkText rejects NUL bytes, which a command line cannot contain, and invalid UTF-8, which JSON
 // encoding would silently replace.
 func checkText(text string) error {
+	if text == "" { // most fields are empty, and this part is inlined
+		return nil
+	}
+	return checkCharacters(text)
+}
+
+func checkCharacters(text string) error {
 	if strings.ContainsRune(text, 0) {
 		return fmt.Errorf("task: spec: %.40q has a NUL byte", text)
 	}

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/mwqueue/mw/worker/account"
 	"github.com/mwqueue/mw/worker/guard"
@@ -57,6 +58,8 @@ type directory struct {
 
 	restoreMu sync.Mutex // held while the directory is recreated
 	lock      *os.File   // guarded by restoreMu
+
+	restoredAt atomic.Pointer[time.Time] // see restoreFor
 
 	instances []string // owned by recordInstance
 }
@@ -137,6 +140,22 @@ func checkDedicated(dir string) error {
 		return fmt.Errorf("worker: %s contains %s and is not a worker directory; use an empty or dedicated directory", dir, foreign)
 	}
 	return nil
+}
+
+// restoreReuse is how long the result of [directory.restore] is valid for the attempts that were already assigned.
+const restoreReuse = 10 * time.Millisecond
+
+// restoreFor is like restore, but the Go handlers of one batch share a system call.
+func (d *directory) restoreFor(a *attempt, isFunction bool) error {
+	if at := d.restoredAt.Load(); isFunction && at != nil && at.After(a.readAt) && time.Since(*at) < restoreReuse {
+		return nil
+	}
+	now := time.Now()
+	err := d.restore()
+	if err == nil {
+		d.restoredAt.Store(&now)
+	}
+	return err
 }
 
 // restore recreates the directory if it was removed while the worker was running.

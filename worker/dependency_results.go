@@ -14,7 +14,6 @@ import (
 	"github.com/mwqueue/mw/internal/data/dependency"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/worker/output"
 )
 
 // missingResult returns the reason for a failed start if err is a [dependency.MissingError], and nil
@@ -44,16 +43,10 @@ func (w *Worker) dependencyReader(a *attempt) dependencyReader {
 // maxResultReads limits how many dependency results are read concurrently.
 const maxResultReads = 16
 
-// write creates the directory with one file per dependency, or per element of an array. A file is
+// write fills the empty directory with one file per dependency, or per element of an array. A file is
 // named after the task ID and holds the result of the last attempt. Temporary errors are retried
 // until ctx is done or the session is lost.
 func (d dependencyReader) write(ctx context.Context, after []task.After) error {
-	if err := output.RemoveTree(d.dir); err != nil {
-		return err
-	}
-	if err := os.MkdirAll(d.dir, 0o700); err != nil {
-		return err
-	}
 	arrays := make([]task.ID, len(after))
 	g, reading := errgroup.WithContext(ctx)
 	g.SetLimit(maxResultReads)

@@ -56,6 +56,10 @@ func (p *spareAfterDirs) take(matches func(*spareAfterDir) bool) *spareAfterDir 
 
 // releaseAfterDir removes an attempt's $MW_AFTER directory, or keeps it for the array's next unit.
 func (d *directory) releaseAfterDir(a *attempt) {
+	if a.pooled.after != nil {
+		d.returnInput(a.pooled)
+		return
+	}
 	if a.unit == nil || !isUntouched(a.afterDir) {
 		d.removeAfterDir(a.afterDir)
 		return
@@ -75,7 +79,11 @@ func (d *directory) removeSpareAfterDirs(matches func(*spareAfterDir) bool) {
 
 // prepareAfterDir sets a.afterDir to a directory with the results of the task's dependencies.
 func (w *Worker) prepareAfterDir(ctx context.Context, a *attempt) error {
-	if a.afterDir == "" {
+	if a.unit == nil && w.isFunction(&a.spec) && a.runAs() == nil {
+		if err := w.dir.takeInput(a); err != nil {
+			return err
+		}
+	} else if a.afterDir == "" {
 		a.afterDir = w.dir.attemptPath(a, afterSuffix)
 		if a.unit != nil { // a number that is unique in this worker replaces the attempt number
 			a.afterDir = w.dir.attemptPath(&attempt{task: a.task, number: int(w.dir.afterDirs.Add(1))}, afterSuffix)
@@ -95,9 +103,15 @@ func (w *Worker) writeAfterDir(ctx context.Context, a *attempt) error {
 	reader := w.dependencyReader(a)
 	var first sync.Once // Results are read concurrently.
 	a.maskedInput, reader.OnMasked = "", func(id task.ID) { first.Do(func() { a.maskedInput = id }) }
-	err := reader.write(ctx, a.spec.After)
+	if a.unit == nil && a.spec.StepOf != "" {
+		reader.Preload(ctx, a.spec.After)
+	}
+	err := a.resetInputDir(a.afterDir)
+	if err == nil {
+		err = reader.write(ctx, a.spec.After)
+	}
 	if dir := a.stepsDir(); err == nil && dir != "" {
-		if err = output.RemoveTree(dir); err == nil {
+		if err = a.resetInputDir(dir); err == nil {
 			err = reader.linkSteps(ctx, dir, a.spec.After, a.runAs())
 		}
 	}
@@ -112,4 +126,15 @@ func (w *Worker) writeAfterDir(ctx context.Context, a *attempt) error {
 		return fmt.Errorf("read the results of dependencies: %w", err)
 	}
 	return nil
+}
+
+// resetInputDir ensures that $MW_AFTER or $MW_STEPS is an empty directory.
+func (a *attempt) resetInputDir(dir string) error {
+	if a.pooled.after != nil {
+		return nil
+	}
+	if err := output.RemoveTree(dir); err != nil {
+		return err
+	}
+	return os.MkdirAll(dir, 0o700)
 }

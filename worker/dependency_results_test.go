@@ -2,6 +2,7 @@ package worker_test
 
 import (
 	"context"
+	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -107,5 +108,34 @@ func TestDependentReceivesTheResultOfARetry(t *testing.T) {
 	}
 	if want := "task-0000000000:good\n"; string(last.Stdout) != want {
 		t.Errorf("the dependent found %q, want %q (%s)", last.Stdout, want, last.Error)
+	}
+}
+
+// Go handlers reuse the directories, whatever an earlier handler has left in them.
+func TestHandlerSeesOnlyItsOwnDependencies(t *testing.T) {
+	cfg, p := serverAndDriver(t)
+	list := func(_ context.Context, t worker.Task) (out []byte, err error) {
+		for _, dir := range []string{t.After, t.Steps} {
+			files, _ := os.ReadDir(dir)
+			for _, f := range files {
+				data, _ := os.ReadFile(dir + "/" + f.Name())
+				out = append(out, f.Name()+"="+string(data)+" "...)
+			}
+		}
+		if t.Name == "untidy" {
+			err = errors.Join(os.MkdirAll(t.After+"/a/b", 0o700), os.RemoveAll(t.Steps))
+		}
+		return out, errors.Join(err, t.SetResult([]byte(t.Name)))
+	}
+	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1, Handlers: map[string]worker.Handler{"list": list}})
+	inst, spec, want := p.instance("w1"), task.Spec{Handler: "list", StepOf: "task-0000000099"}, ""
+	for _, name := range []string{"first", "second", "untidy", "fourth", "fifth"} {
+		spec.Name, spec.Step = name, name
+		id := p.submit(string(spec.Encode()))
+		p.assign(inst, id, "")
+		if a, status := p.attempt(id, 1); status != task.StatusDone || string(a.Stdout) != want {
+			t.Fatalf("%s is %s (%s) and finds %q, want %q", name, status, a.Error, a.Stdout, want)
+		}
+		spec.After, want = []task.After{{Task: id}}, string(id)+"="+name+" "+name+"="+name+" "
 	}
 }

@@ -30,6 +30,9 @@ func (a *attempt) stepsDir() string {
 	if a.afterDir == "" || a.spec.StepOf == "" {
 		return ""
 	}
+	if a.pooled.steps != nil {
+		return a.pooled.steps.path
+	}
 	return stepsDirOf(a.afterDir)
 }
 
@@ -39,7 +42,7 @@ func (d *directory) removeAfterDir(afterDir string) {
 	d.removeTree(stepsDirOf(afterDir))
 }
 
-// linkSteps creates the directory dir, with a hard link to each file that [dependencyReader.write]
+// linkSteps fills the empty directory dir with a hard link to each file that [dependencyReader.write]
 // has written. The files of an array go into a subdirectory.
 func (d dependencyReader) linkSteps(ctx context.Context, dir string, after []task.After, owner *account.Account) error {
 	names, err := d.stepNames(ctx, after)
@@ -47,7 +50,7 @@ func (d dependencyReader) linkSteps(ctx context.Context, dir string, after []tas
 		return err
 	}
 	files, err := os.ReadDir(d.dir)
-	if err = cmp.Or(err, os.Mkdir(dir, 0o700)); err != nil {
+	if err != nil {
 		return err
 	}
 	var made []string

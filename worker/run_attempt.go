@@ -73,6 +73,7 @@ type attempt struct {
 
 	tasks    turns.Reader // reads secrets, values and earlier attempts
 	afterDir string       // directory with the results of dependencies; empty if there are none
+	pooled   pooledInput  // set if afterDir is a scratch directory
 
 	maskedInput task.ID // a dependency whose result in afterDir was changed by masking
 
@@ -206,7 +207,7 @@ func (w *Worker) run(ctx context.Context, a *attempt) (task.Attempt, error) {
 	if a.adopted != nil {
 		defer a.adopted.endOutput()
 	} else if a.unit == nil {
-		if err := w.dir.restore(); err != nil {
+		if err := w.dir.restoreFor(a, w.isFunction(&a.spec)); err != nil {
 			return task.Attempt{}, err
 		}
 		defer w.dir.outputs.Begin(a.output())()

@@ -116,7 +116,12 @@ func (b *Board) unfinishedRead(q Question, r *record, a Answer) {
 			b.route(u, r, &a)
 		}
 	}
-	if r.state == waiting && b.leading {
+	if a.Spec.Array == nil {
+		b.specs.drop(u) // the spec may have changed
+	}
+	// The specs of blocked tasks may fill half of the cache.
+	isBlocked := r.state == awaitingDeps && a.Spec.Array == nil && !b.classes.of(r).isManaged
+	if b.leading && (r.state == waiting || isBlocked && b.specs.bytes < specCacheBytes/2) {
 		b.specs.put(u, a.Inline, q.soon)
 	}
 }

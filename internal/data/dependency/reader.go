@@ -57,6 +57,8 @@ type Reader struct {
 	OnMasked func(task.ID)
 
 	numbers *array.Range // the element numbers that [Reader.Counterparts] reads
+
+	preloaded map[task.ID]*preloadedTask
 }
 
 // needsSuccess reports whether a dependency must succeed. Such a dependency is also met by its retries.
@@ -112,7 +114,7 @@ func (d Reader) Resolve(ctx context.Context, a task.After) (task.ID, *task.Attem
 func (d Reader) LastAttempt(ctx context.Context, id task.ID) (task.Attempt, taskstore.Place, error) {
 	var t taskstore.Snapshot
 	err := attempts.RetryTemporary(ctx, func() (err error) {
-		t, err = taskstore.Completions(ctx, d.Session, []task.ID{id})[0].Load(ctx, d.Session, id)
+		t, err = d.completion(ctx, id).Load(ctx, d.Session, id)
 		return err
 	})
 	if err != nil && !errors.Is(err, taskstore.ErrNoTask) {
@@ -144,6 +146,10 @@ func (d Reader) LoadResult(ctx context.Context, name task.ID, r task.Attempt) ([
 
 // ReadSpec is like [taskstore.Spec], but retries temporary errors.
 func (d Reader) ReadSpec(ctx context.Context, id task.ID) (spec task.Spec, err error) {
+	if t := d.preloaded[id]; t != nil {
+		spec, _ = task.ParseSpec(t.spec) // an invalid spec has no name
+		return spec, nil
+	}
 	err = attempts.RetryTemporary(ctx, func() (err error) {
 		spec, err = taskstore.Spec(ctx, d.Session, id)
 		return err
