@@ -1,0 +1,141 @@
+package costs
+
+import (
+	"bytes"
+	"context"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/testing/testenv"
+	"github.com/mwqueue/mw/master"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/worker"
+	"github.com/mwqueue/mw/zkserver"
+	"github.com/mwqueue/mw/zkserver/wal"
+	"github.com/mwqueue/mw/zkserver/zktest"
+)
+
+func TestMain(m *testing.M) {
+	testenv.Reset()
+	m.Run()
+}
+
+// These durations are virtual.
+const (
+	runTime    = time.Millisecond      // of the handler
+	settleTime = 20 * time.Millisecond // exceeds the master's debounce delay
+	retention  = 15 * time.Second      // exceeds all rounds of a workload that archives nothing
+)
+
+// A cluster is a server, a master, a worker and a client in a synctest bubble.
+type cluster struct {
+	t        *testing.T
+	client   *submit.Client
+	requests zktest.Tally
+	logged   atomic.Int64
+}
+
+func startCluster(t *testing.T) *cluster {
+	c := &cluster{t: t}
+	server := zktest.NewServer(t, zktest.InMemory, func(cfg *zkserver.Config) {
+		cfg.FS, cfg.SegmentBytes = countingFS{cfg.FS, &c.logged}, 8<<20 // all rounds fit into one segment
+	})
+	service := coordinator.Config{Servers: []string{server.Addr()}, Dial: c.requests.Through(server.Dial)}
+	m, err := master.New(master.Config{Coordinator: service, Listener: zktest.NewListener(), Retention: retention})
+	c.must(err)
+	c.background(m.Run)
+	work := func(context.Context, worker.Task) ([]byte, error) {
+		time.Sleep(runTime)
+		return nil, nil
+	}
+	w, err := worker.New(worker.Config{
+		Coordinator: service, Listener: zktest.NewListener(), Dir: t.TempDir(), Name: "worker", Slots: 10,
+		Handlers: map[string]worker.Handler{plain.Handler: work},
+	})
+	c.must(err)
+	c.background(func(ctx context.Context) error { return w.Run(ctx, nil) })
+	c.client, err = submit.Open(submit.Config{Coordinator: service})
+	c.must(err)
+	t.Cleanup(func() { _ = c.client.Close() })
+	time.Sleep(time.Second)
+	return c
+}
+
+func (c *cluster) background(run func(context.Context) error) {
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := run(c.t.Context()); c.t.Context().Err() == nil {
+			c.t.Errorf("a component stopped early: %v", err)
+		}
+	})
+	c.t.Cleanup(running.Wait)
+}
+
+func (c *cluster) must(err error) {
+	if err != nil {
+		c.t.Helper()
+		c.t.Fatal(err)
+	}
+}
+
+func (c *cluster) wait(h *submit.Handle) {
+	if r, err := h.Wait(c.t.Context()); err != nil || r.Status != task.StatusDone {
+		c.t.Fatalf("%s is %s (%v), want done", h.ID(), r.Status, err)
+	}
+}
+
+// measure runs a workload and returns its cost per unit.
+func (c *cluster) measure(units int, run func(*cluster, int)) cost {
+	var before, after runtime.MemStats
+	c.settle(&before)
+	run(c, units)
+	requests, logged := c.settle(&after)
+	n := float64(units)
+	return cost{
+		requests: float64(requests) / n, loggedBytes: float64(logged) / n,
+		allocations: float64(after.Mallocs-before.Mallocs) / n, allocatedBytes: float64(after.TotalAlloc-before.TotalAlloc) / n,
+	}
+}
+
+// settle waits until the cluster is idle, and returns the counts since the previous call.
+func (c *cluster) settle(memory *runtime.MemStats) (requests int, logged int64) {
+	time.Sleep(settleTime)
+	synctest.Wait()
+	runtime.ReadMemStats(memory)
+	for _, n := range c.requests.Counts() {
+		requests += n
+	}
+	return requests, c.logged.Swap(0)
+}
+
+// A countingFS counts the bytes that the server appends to its log, without the padding to whole sectors.
+type countingFS struct {
+	wal.FS
+	logged *atomic.Int64
+}
+
+func (fs countingFS) Create(name string) (wal.File, error) { return fs.wrap(fs.FS.Create(name)) }
+func (fs countingFS) Open(name string) (wal.File, error)   { return fs.wrap(fs.FS.Open(name)) }
+
+func (fs countingFS) wrap(f wal.File, err error) (wal.File, error) {
+	if err != nil {
+		return nil, err
+	}
+	return countingFile{f, fs.logged}, nil
+}
+
+type countingFile struct {
+	wal.File
+	logged *atomic.Int64
+}
+
+func (f countingFile) WriteSync(p []byte, off int64) error {
+	f.logged.Add(int64(len(bytes.TrimRight(p, "\x00"))))
+	return f.File.WriteSync(p, off)
+}

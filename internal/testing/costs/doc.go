@@ -1,0 +1,7 @@
+// Package costs holds the test of the queue's cost budgets: ZooKeeper requests, logged bytes and allocations per
+// task, array element and workflow step. To print the current costs, run:
+//
+//	go test -v ./internal/testing/costs
+//
+// The test has its own package, because allocations can only be counted for a whole process.
+package costs
