@@ -68,6 +68,13 @@ func Retry(times int, b Backoff) Option {
 // shuts down, the task ends as [Lost].
 func AtMostOnce() Option { return Spec(func(s *task.Spec) { s.AtMostOnce = true }) }
 
+// OrderKey makes an owner's tasks with this key run one at a time, in submit order. A task that ends in a
+// failure blocks the later tasks until it is resumed or removed; see [OrderContinue].
+func OrderKey(key string) Option { return Spec(func(s *task.Spec) { s.OrderKey = key }) }
+
+// OrderContinue lets the later tasks with the same [OrderKey] run even if this task ends in a failure.
+func OrderContinue() Option { return Spec(func(s *task.Spec) { s.OrderContinue = true }) }
+
 // At delays the task's start until t.
 func At(t time.Time) Option { return Spec(func(s *task.Spec) { s.At, s.Delay = t, 0 }) }
 

@@ -90,6 +90,14 @@ groups:
           summary: A hook cannot start, so a notification may be missing. "mw status" shows the reason.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#failed-or-blocked-hooks
 
+      - alert: MwOrderKeyBlocked
+        expr: max(mw_order_keys_blocked) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A failed task blocks the later tasks with its order key. "mw status" names the task.
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#blocked-order-keys
+
       - alert: MwWorkersDie
         expr: |
           sum(

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/hookhealth"
+	"github.com/mwqueue/mw/internal/record/orderkey"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -14,16 +15,17 @@ import (
 // hooksTimeout limits the query for the master's report on hooks.
 const hooksTimeout = 2 * time.Second
 
-// collectHooks reads the master's report on hooks. Another check reports an unreachable master.
+// collectHooks reads the master's reports on hooks and order keys. Another check reports an unreachable master.
 func (q *Queue) collectHooks(ctx context.Context, _ *coordinator.Session, client *submit.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, hooksTimeout)
 	defer cancel()
 	var view struct { // A subset of master.View.
-		Role  string
-		Hooks *hookhealth.Report
+		Role      string
+		Hooks     *hookhealth.Report
+		OrderKeys orderkey.Report `json:"order_keys"`
 	}
 	if client.ReadBoard(ctx, &view) == nil && view.Role == "leading" {
-		q.hooks = view.Hooks
+		q.hooks, q.orderKeys = view.Hooks, view.OrderKeys
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/mwqueue/mw/internal/record/backlog"
 	"github.com/mwqueue/mw/internal/record/hookhealth"
 	"github.com/mwqueue/mw/internal/record/lease"
+	"github.com/mwqueue/mw/internal/record/orderkey"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/store/outbox"
 	"github.com/mwqueue/mw/machine"
@@ -79,7 +80,8 @@ type Queue struct {
 	Recent    []submit.Task // a sample of the newest tasks
 	Stuck     []Stuck
 
-	hooks *hookhealth.Report // from the active master
+	hooks     *hookhealth.Report // from the active master
+	orderKeys orderkey.Report    // from the active master
 
 	store          blobstore.StoreHealth
 	pools          []autoscale.Status

@@ -49,6 +49,7 @@ var checks = []check{
 	{Check{"health", "no worker is unhealthy or quarantined"}, findSickWorkers},
 	{Check{"failing", "no worker fails far more tasks than the others"}, findFailingWorkers},
 	{Check{"hooks", "hooks start and succeed"}, findHookProblems},
+	{Check{"order-keys", "no failed task blocks an order key"}, findBlockedOrderKeys},
 	{Check{"webhooks", "webhooks are delivered"}, findUndeliveredWebhooks},
 	{Check{"secrets", "the secrets of schedules and waiting tasks exist"}, findMissingSecrets},
 	{Check{"disk", "the disks have free space"}, findFullDisks},

@@ -23,6 +23,7 @@ import (
 	"github.com/mwqueue/mw/internal/record/backlog"
 	"github.com/mwqueue/mw/internal/record/hookhealth"
 	"github.com/mwqueue/mw/internal/record/lease"
+	"github.com/mwqueue/mw/internal/record/orderkey"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/store/outbox"
 	"github.com/mwqueue/mw/machine"
@@ -163,6 +164,9 @@ var problemCases = []problemCase{
 	{"hooks", func(f *Facts) {
 		f.Queue.Recent = []submit.Task{{ID: "task-0000000007", State: "dead", Ended: noon, Spec: task.Spec{HookOf: "task-0000000006"}}}
 	}, "hook 7 did not succeed: its state is dead"},
+	{"order-keys", func(f *Facts) {
+		f.Queue.orderKeys = orderkey.Report{Blocked: 9, Oldest: []orderkey.Blocker{{Task: "7", Waiting: 2}}}
+	}, "task 7 failed and blocks its order key"},
 	{"store", storeProblem(blobstore.ProblemOutage), "title: detail"},
 	{"uploads", storeProblem(blobstore.ProblemUploads), "title: detail"},
 	{"space", storeProblem(blobstore.ProblemSpace), "title: detail"},

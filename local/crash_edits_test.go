@@ -19,7 +19,7 @@ func TestLongCrashAtEveryWriteOfOneStep(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs about 20 scenarios; not tested: crashes and pauses during edits, debounce and resume")
 	}
-	for _, step := range []scenarioStep{{"edit", editWaitingTask}, {"debounce", replaceWaitingTask}, {"resume", resumeWorkflow}, {"timeout", timeOutWorkflow}} {
+	for _, step := range []scenarioStep{{"edit", editWaitingTask}, {"debounce", replaceWaitingTask}, {"resume", resumeWorkflow}, {"order", retryOrderedTask}, {"timeout", timeOutWorkflow}} {
 		for i, write := range runSteps(t, []scenarioStep{step}, nil) {
 			isOfStep := strings.Contains(write, " /tasks/") || strings.HasPrefix(write, "client: ") && strings.Contains(write, " /keys/")
 			for j := range 4 {
@@ -81,4 +81,24 @@ func rateLimitPerKey(ctx context.Context, d *scenario, c *submit.Client) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// retryOrderedTask blocks an order key with an expired task, whose retry must run before the next task.
+func retryOrderedTask(ctx context.Context, _ *scenario, c *submit.Client) error {
+	first, err := c.Submit(ctx, task.Spec{Key: "order-1", OrderKey: "k", Handler: "succeed", Held: true, Expire: task.Duration(time.Second)})
+	if err != nil {
+		return err
+	}
+	next, err := c.Submit(ctx, task.Spec{Key: "order-2", OrderKey: "k", Handler: "succeed"})
+	if err != nil {
+		return err
+	}
+	if err := expectStatus(ctx, first, task.StatusExpired); err != nil {
+		return err
+	}
+	retry := task.Spec{Key: "order-3", OrderKey: "k", Handler: "succeed", RetryOf: first.ID(), RetryRoot: first.ID()}
+	if err := submitAndExpect(ctx, c, retry, task.StatusDone); err != nil {
+		return err
+	}
+	return expectStatus(ctx, next, task.StatusDone)
 }

@@ -72,6 +72,7 @@ var scenarioSteps = []scenarioStep{
 	{"a waiting task is edited", editWaitingTask},
 	{"a debounced task is replaced", replaceWaitingTask},
 	{"a key has a rate limit", rateLimitPerKey},
+	{"a retry unblocks an order key", retryOrderedTask},
 	{"a queue's settings are created, changed and removed", func(ctx context.Context, _ *scenario, c *submit.Client) error {
 		for _, weight := range []int{2, 3, 0} {
 			if _, err := c.SetQueue(ctx, "night", func(q *task.Queue) { q.Weight = weight }); err != nil {

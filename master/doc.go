@@ -46,6 +46,7 @@
 //	Confirm        create the request's status                             nothing remains to be done
 //	Edit           set T's spec, at the version that was just read
 //	Replace        create T's attempt (cancelled) · create T's status
+//	ReleaseOrder   create T's order-released znode
 //	Hold, Release  [delete T's hold znode] · create it · create the request's status
 //	Refuse         create T's attempt (failed) · create T's status         an invalid request, or an unsupported task
 //	SaveElements   delete T's merged reports · set or create T's progress-n, results-n and progress

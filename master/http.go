@@ -15,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/httpguard"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/record/hookhealth"
+	"github.com/mwqueue/mw/internal/record/orderkey"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
@@ -269,7 +270,8 @@ type View struct {
 	Deaths  []MoveView   `json:"deaths"`  // recent worker-loss recovery moves, newest first
 	Minutes []MinuteView `json:"minutes"` // throughput of the last hour, oldest first
 
-	Hooks hookhealth.Report `json:"hooks"` // hooks that failed or do not start
+	Hooks     hookhealth.Report `json:"hooks"`      // hooks that failed or do not start
+	OrderKeys orderkey.Report   `json:"order_keys"` // order keys that failed tasks block
 
 	// Members lists this master first. The active master adds the standbys that can reach it directly.
 	Members []Member `json:"members,omitempty"`
@@ -305,7 +307,7 @@ func (c *candidate) view(role string, term int32) View {
 	return View{
 		Role: role, Addr: c.m.advertised, Term: term,
 		Tasks: c.b.Counts(), Workers: c.b.Workers(), Queues: c.b.Queues(), Limits: c.b.Limits(), Moves: c.recent.views(), Deaths: c.deaths.views(), Minutes: c.b.Minutes(),
-		Hooks: c.b.Hooks(), Members: c.standbys.after(c.m.member()),
+		Hooks: c.b.Hooks(), OrderKeys: c.b.BlockedOrderKeys(), Members: c.standbys.after(c.m.member()),
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/owners"
 	"github.com/mwqueue/mw/internal/store/outbox"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/master/history"
 	"github.com/mwqueue/mw/master/keys"
@@ -409,6 +410,10 @@ func (l *leader) takeOver() error {
 	if err != nil {
 		return err
 	}
+	nextTask, tasks, err := taskstore.Counter(ctx, l.s)
+	if err != nil {
+		return err
+	}
 	l.b.Tick(time.Now())
 	l.b.RootListed(task.WorkersPath, wstat.Czxid)
 	applyAssignments(l.b, assignments)
@@ -418,6 +423,7 @@ func (l *leader) takeOver() error {
 	owners(l.b)
 	l.b.TakeNews()
 	l.b.Lead(service, l.term.Record().Knew)
+	l.b.TaskCounterRead(nextTask, tasks.Pzxid)
 	starts(l.b)
 	usages(l.b)
 	l.b.KeyStartsRead(keyStarts)

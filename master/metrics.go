@@ -89,6 +89,7 @@ type load struct {
 	sick             map[string]int
 	counts           board.Counts
 	hooks            hookhealth.Report
+	blockedKeys      int
 	backlog          backlog.Record
 	slotsWanted      map[string]int // by queue
 	disconnected     int
@@ -96,7 +97,7 @@ type load struct {
 
 func (l *leader) load() load {
 	workers, drained := l.b.Alive()
-	return load{l.b.Loads(), workers, drained, l.b.Sick(), l.b.Counts(), l.b.Hooks(), l.b.Backlog(), l.b.SlotsWanted(), l.b.Disconnected()}
+	return load{l.b.Loads(), workers, drained, l.b.Sick(), l.b.Counts(), l.b.Hooks(), l.b.BlockedOrderKeys().Blocked, l.b.Backlog(), l.b.SlotsWanted(), l.b.Disconnected()}
 }
 
 // Metrics returns the handler of GET /metrics. It serves the master's counters in Prometheus format
@@ -176,6 +177,8 @@ func writeLoad(p *metrics.Page, l load) {
 	p.Value(float64(blocked))
 	p.Metric("mw_hooks_failed_total", metrics.Counter, "Hooks that ended in a failure state while this master was leading.")
 	p.Value(float64(l.hooks.FailedTotal))
+	p.Metric("mw_order_keys_blocked", metrics.Gauge, "Order keys that a failed task blocks.")
+	p.Value(float64(l.blockedKeys))
 	writeBacklog(p, l.backlog)
 	var queues metrics.Series[board.Load]
 	wanted := make(map[*board.Load]int)

@@ -39,7 +39,7 @@ func (r reader) answerAll(ctx context.Context, questions []board.Question, answe
 	paths := make([]string, len(questions))
 	for i, q := range questions {
 		paths[i] = task.StatusPath(q.Unit.ID())
-		if beginsWithSpec(q) {
+		if beginsWithSpec(q) || q.Read == board.OrderBlock {
 			paths[i] = task.Path(q.Unit.ID())
 		}
 	}
@@ -112,7 +112,7 @@ func recycle(some []readResult) {
 // answerFromFirst answers a question from its first read, and stores the result in a, which must be
 // zero. It returns false if more reads are needed.
 func (r reader) answerFromFirst(q *board.Question, first *coordinator.Got, a *board.Answer) bool {
-	if q.CountRetries || q.Attempt > 0 {
+	if q.CountRetries || q.Attempt > 0 || q.Read == board.OrderBlock {
 		return false
 	}
 	if beginsWithSpec(*q) {
@@ -135,6 +135,9 @@ func (r reader) answer(ctx context.Context, q board.Question, first coordinator.
 	id := q.Unit.ID()
 	if q.CountRetries {
 		return r.outcome(ctx, id)
+	}
+	if q.Read == board.OrderBlock {
+		return r.orderBlock(ctx, id, first)
 	}
 	if beginsWithSpec(q) {
 		return r.taskOf(ctx, id, first)
@@ -256,7 +259,7 @@ func parseTask(got *coordinator.Got, a *board.Answer) (key string) {
 		a.Deleted = true
 		return ""
 	case got.Err != nil:
-		a.Err = got.Err
+		a.Err, a.Forbidden = got.Err, errors.Is(got.Err, coordinator.ErrNoAuth)
 		return ""
 	}
 	created, spec := got.Stat.Ctime, &a.Spec
@@ -264,7 +267,7 @@ func parseTask(got *coordinator.Got, a *board.Answer) (key string) {
 	var err error
 	*spec, err = task.ParseSpec(got.Bytes)
 	key = spec.Key
-	if err == nil && (len(spec.Requires)+len(spec.After) > 0 || spec.Array != nil || spec.Debounce != nil || keylimit.Find(spec.Needs) != "") {
+	if err == nil && (len(spec.Requires)+len(spec.After)+len(spec.OrderKey) > 0 || spec.Array != nil || spec.Debounce != nil || keylimit.Find(spec.Needs) != "") {
 		err = spec.Validate()
 	}
 	if err != nil { // an invalid spec is left empty; the worker reports the error

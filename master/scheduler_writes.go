@@ -326,6 +326,8 @@ func (w writer) add(b *batch, i int, m board.Move, now time.Time) {
 		b.add(i, other, createOp(task.AttemptPath(id, m.Attempt), record.Encode()), statusOp(id, m.Status))
 	case board.Replace:
 		b.add(i, other, attemptOp(m, task.OutcomeCancelled, now), statusOp(id, task.StatusCancelled))
+	case board.ReleaseOrder:
+		b.add(i, other, createOp(orderReleasedPath(id), nil))
 	case board.Skip:
 		b.add(i, other, attemptOp(m, task.OutcomeSkipped, now), statusOp(id, task.StatusSkipped))
 	case board.Refuse:

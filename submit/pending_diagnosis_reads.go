@@ -46,6 +46,7 @@ type Outlook struct {
 	Start time.Time
 
 	place      placement.Report  // the master's response, or zero
+	hasPlace   bool              // the master has responded
 	declined   map[string]string // the workers that have declined the task, with their reasons
 	incomplete task.ID           // the task or its workflow, if a client has not submitted all steps yet
 
@@ -142,7 +143,7 @@ func (m *masterClient) readPosition(ctx context.Context, s *coordinator.Session,
 	var place placement.Report
 	if err := m.query(ctx, s, fmt.Sprintf("/place?task=%d", n), &place); err == nil {
 		o.Before, o.Next, o.Reserved, o.ReservedFor = place.Before, place.Next, place.Reserved, place.ReservedFor
-		o.place, o.Start = place, place.Start
+		o.place, o.Start, o.hasPlace = place, place.Start, true
 	}
 }
 
@@ -329,7 +330,7 @@ func (c *Client) WaitsFor(ctx context.Context, ids ...task.ID) (Reason, error) {
 			if others, err = o.readUntilFit(ctx, s, others); err != nil {
 				return err
 			}
-			if len(o.Reasons(time.Now())) == 0 {
+			if hasOrderKey(o.Task.Spec) || len(o.Reasons(time.Now())) == 0 {
 				c.master.readPosition(ctx, s, &o)
 			}
 			if reasons := o.Reasons(time.Now()); len(reasons) > 0 {

@@ -37,6 +37,7 @@ const (
 	SickWorker            // a suitable worker is unhealthy or quarantined, or has declined the task
 	OwnerLimited          // the task's owner has reached their limit on running tasks
 	FairShare             // other owners have used the queue less, and get the next free slots
+	OrderBlocked          // a failed task blocks the task's order key
 )
 
 // A Reason is a pending reason with its details.
@@ -71,6 +72,7 @@ func (o *Outlook) Reasons(now time.Time) (reasons []Reason) {
 	} else if len(o.After) > 0 {
 		reasons = append(reasons, o.dependencyReason())
 	}
+	reasons = append(reasons, o.orderReasons()...)
 	add(o.Task.Again.After(now), BacksOff, o.Task.backoffText(now))
 	at := o.Task.Starts()
 	add(at.After(now), NotYet, "the task is scheduled to start at "+at.Local().Format("2006-01-02 15:04:05 -07:00"))

@@ -66,6 +66,11 @@ func (c *Client) Resubmit(ctx context.Context, original, spec task.Spec, e Eleme
 }
 
 func (c *Client) resubmit(ctx context.Context, original, spec task.Spec, e Elements) (_ *Handle, err error) {
+	if isHeld, err := c.isKeyHeldInOrder(ctx, original); err != nil {
+		return nil, err
+	} else if isHeld { // The holder may be waiting for this retry, which therefore runs without the idempotency key.
+		original.Unique, original.KeyFor = false, 0
+	}
 	if original.KeyFor != 0 {
 		err = c.checkKeyHolder(ctx, original.Key)
 	}
@@ -117,6 +122,10 @@ func (c *Client) withoutOverlap(ctx context.Context, retry task.Spec, submit fun
 		return submit(ctx)
 	}
 	return c.submitExclusive(ctx, s.Name, func(ctx context.Context, pending []task.ID) (*Handle, error) {
+		pending, err := c.outsideOrder(ctx, retry, pending...)
+		if err != nil {
+			return nil, err
+		}
 		if len(pending) > 0 {
 			return nil, conflictError(fmt.Sprintf("%s has not ended, and the schedule %s allows no overlap", pending[0], s.Name))
 		}
@@ -155,7 +164,7 @@ func (c *Client) afterNamesakes(ctx context.Context, spec task.Spec) ([]task.Aft
 		if err != nil {
 			return nil, err
 		}
-		if a := (task.After{Task: t.ID, If: task.IfAny}); t.Ended.IsZero() && !slices.Contains(after, a) {
+		if a := (task.After{Task: t.ID, If: task.IfAny}); t.Ended.IsZero() && !slices.Contains(after, a) && !shareOrderKey(spec, t.Spec) {
 			after = append(after, a)
 		}
 	}

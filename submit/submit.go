@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -61,6 +62,7 @@ const batchesInFlight = 8
 // SubmitMany adds many tasks to the queue, in concurrent transactions of up to 100 tasks. Each
 // transaction has the guarantees of [Client.Submit]. The handles are in the order of specs. Tasks
 // are queued in order within a transaction, but concurrent transactions may commit in any order.
+// If a task has an order key, the transactions are sequential.
 //
 // Set an idempotency key on all specs or on none. A repeated submit finds a transaction's tasks
 // only if all their keys match. If only some keys are in use, or a key belongs to a different task,
@@ -94,6 +96,9 @@ func (c *Client) submitMany(ctx context.Context, specs []task.Spec, other *gener
 		at     int
 	)
 	g.SetLimit(batchesInFlight)
+	if slices.ContainsFunc(specs, hasOrderKey) {
+		g.SetLimit(1)
+	}
 	for _, b := range batches {
 		if b.keyed { // transactions with idempotency keys would invalidate each other if they ran concurrently
 			g.SetLimit(1)

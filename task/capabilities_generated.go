@@ -38,6 +38,7 @@ var fieldCapabilities = [...]string{
 	"workflow",
 	"held_with",
 	"step_rules",
+	"order",
 	"lost_after",
 }
 
@@ -132,6 +133,9 @@ func (s *Spec) requireForFields() {
 	}
 	if s.usesStepRules() {
 		s.require("step_rules")
+	}
+	if s.OrderKey != "" {
+		s.require("order")
 	}
 	if s.LostAfter > 0 {
 		s.require("lost_after")

@@ -136,6 +136,11 @@ type Spec struct {
 	// A queued run of a schedule lists the runs before its predecessor. Older masters ignore it.
 	Behind IDList `json:"behind,omitempty"`
 
+	// OrderKey makes an owner's tasks with this key run one at a time, in submit order. A task that ends in a
+	// failure blocks the later tasks until it is resubmitted or removed, unless it sets OrderContinue.
+	OrderKey      string `json:"order_key,omitempty"`
+	OrderContinue bool   `json:"order_continue,omitempty"`
+
 	// Held makes the task wait until it is released; see [ParseHeld].
 	Held bool `json:"held,omitempty"`
 
@@ -404,7 +409,7 @@ func (s Spec) Validate() error {
 			return fmt.Errorf("task: spec: %w", err)
 		}
 	}
-	if err := cmp.Or(s.validateOwner(), s.validateLabels(), s.validateWebhook(), s.validateInputs(), s.validateInterpreter(), s.validateImage(), s.validateNodes(), s.validateGPUShare(), s.validateEnv(), s.validateSecrets(), s.validateSignal(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray(), s.validateWorkflow(), s.validateStepRules(), s.validateMaxMemory(), s.validateDebounce()); err != nil {
+	if err := cmp.Or(s.validateOwner(), s.validateLabels(), s.validateWebhook(), s.validateInputs(), s.validateInterpreter(), s.validateImage(), s.validateNodes(), s.validateGPUShare(), s.validateEnv(), s.validateSecrets(), s.validateSignal(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray(), s.validateWorkflow(), s.validateStepRules(), s.validateMaxMemory(), s.validateDebounce(), s.validateOrderKey()); err != nil {
 		return err
 	}
 	return s.validateText()

@@ -53,6 +53,8 @@ func (s *Spec) isSimple() bool {
 		s.KeyFor == 0 &&
 		!s.Unique &&
 		s.Interpreter == "" &&
+		s.OrderKey == "" &&
+		!s.OrderContinue &&
 		s.If == "" &&
 		s.SkipOn == nil &&
 		!s.AllowFailure &&
@@ -125,6 +127,7 @@ func (s *Spec) validateText() error {
 		checkText(s.Dir),
 		checkText(s.Handler),
 		checkText(s.Key),
+		checkText(s.OrderKey),
 		checkText(s.If),
 		checkTextPairs(s.On),
 		checkText(s.Constraint),

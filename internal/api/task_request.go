@@ -69,6 +69,9 @@ type TaskRequest struct {
 	Exclusive  bool   `json:"exclusive,omitempty" doc:"Run on an otherwise idle worker."`
 	Signal     string `json:"signal,omitempty" doc:"A signal to send before the time limit, such as USR1@90."`
 
+	OrderKey      string `json:"order-key,omitempty" doc:"The owner's tasks with this key run one at a time, in submit order."`
+	OrderContinue bool   `json:"order-continue,omitempty" doc:"A final failure of the task does not block its order key."`
+
 	At         time.Time `json:"at,omitzero" doc:"The earliest start time."`
 	In         Duration  `json:"in,omitempty" doc:"The delay before the start."`
 	Timeout    Duration  `json:"timeout,omitempty" doc:"The time limit of each attempt."`

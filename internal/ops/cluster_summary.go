@@ -11,6 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/record/hookhealth"
+	"github.com/mwqueue/mw/internal/record/orderkey"
 )
 
 // A Summary is a short report on the whole cluster. Its JSON form is the output of "mw status".
@@ -111,6 +112,7 @@ func (d Direct) readBacklog(ctx context.Context, s *Summary) hookhealth.Report {
 	var view struct { // A subset of master.View.
 		Role, Addr string
 		Hooks      hookhealth.Report
+		OrderKeys  orderkey.Report `json:"order_keys"`
 		Tasks      struct{ Waiting, Moving, Parked, Delayed, Behind, Held int }
 	}
 	if err := d.ReadBoard(ctx, &view); err != nil || view.Role != "leading" {
@@ -121,6 +123,9 @@ func (d Direct) readBacklog(ctx context.Context, s *Summary) hookhealth.Report {
 	t := view.Tasks
 	s.Master.Addr = view.Addr
 	s.Backlog = Backlog{Counted: true, Waiting: t.Waiting + t.Moving + t.Parked, Scheduled: t.Delayed, Blocked: t.Behind, Held: t.Held}
+	for _, p := range view.OrderKeys.Problems() {
+		s.warnf("%s; run %s", p.Text, p.Remedy)
+	}
 	return view.Hooks
 }
 

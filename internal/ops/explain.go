@@ -66,6 +66,8 @@ func NewReason(r submit.Reason) Reason {
 	switch {
 	case r.Obstacle == submit.Held:
 		v.Remedy += " " + r.Task.Short()
+	case r.Obstacle == submit.OrderBlocked:
+		v.Remedy = fmt.Sprintf("mw resume %s, or mw rm %[1]s", r.Task.Short())
 	case r.Queue != "":
 		v.Remedy += " " + r.Queue
 	case r.Task != "":

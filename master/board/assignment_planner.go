@@ -11,6 +11,7 @@ import (
 // an approximate limit on the sum of their [Move.Cost] values. The caller must report the result of
 // each move to [Board.MoveEnded].
 func (b *Board) Moves(cost int) []Move {
+	b.chooseHolders()
 	b.ready.sort()
 	b.workers.refresh(b.quarantine.emptying)
 	b.reconsiderBlocked()
@@ -24,6 +25,7 @@ func (b *Board) Moves(cost int) []Move {
 	p.executeDirectives()
 	p.executeBulk()
 	p.executeReplacements()
+	p.releaseOrderKeys()
 	p.advanceArrays()
 	p.endManaged()
 	p.recoverLost()

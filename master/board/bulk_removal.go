@@ -46,8 +46,11 @@ func (b *Board) removalBatch(q *bulkRequest) (moves []Move) {
 			q.report.Unchanged.Add(n)
 		case r != nil && !r.isFinal():
 			return b.removalOfUnfinished(q, u, r)
+		case b.order.failures.unverified[u]:
+			return false
 		case b.deps.predecessors[u] != nil:
 			q.report.Needed.Add(n)
+			b.order.failures.release(u) // The dependent may itself be waiting for the task's order key.
 		case r != nil && r.state == ended && !recent[u].IsZero():
 			b.clock.wakeAt(recent[u])
 			return false

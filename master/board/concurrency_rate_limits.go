@@ -183,9 +183,9 @@ func (c *class) acquireLimits(n int64) {
 	}
 }
 
-// holdsLimit reports whether units of the class hold part of a concurrency limit while they run.
+// holdsLimit reports whether units of the class hold an order key or part of a concurrency limit while they run.
 func (c *class) holdsLimit() bool {
-	return c.keyed.holds || slices.ContainsFunc(c.claims, func(k claim) bool { return k.Starts == 0 })
+	return c.isOrdered || c.keyed.holds || slices.ContainsFunc(c.claims, func(k claim) bool { return k.Starts == 0 })
 }
 
 // maxStarts returns how many elements of the class the rate limits allow to start. It is at least 1.

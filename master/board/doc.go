@@ -43,6 +43,7 @@
 //	start_forecast.go           forecast      predicted start times
 //	read_scheduling.go          readQueue     pending reads, by urgency
 //	dependencies.go             dependencies  the dependency graph
+//	order_keys.go               orderTable    strict order per key, with order_barrier.go and order_failures.go
 //	delay_expiry_timers.go      timers        delays, retries and expiry
 //	short_tasks.go              durationSample which classes are assigned in batches
 //	worker_loss.go              lossRecovery  units of dead workers

@@ -26,6 +26,7 @@ type Question struct {
 
 	check      *outcomeCheck // the conditions that a CountRetries read decides
 	id         uint32        // sequence number
+	orderTerm  int           // see orderFailures.term
 	prefetched bool          // the unit was assigned in excess of the worker's slots
 	soon       bool          // the unit is about to be assigned
 	orphan     bool          // the worker in the Worker field is dead
@@ -48,13 +49,15 @@ const (
 	StatusOnly                 // read only whether the unit has finished
 	EndOnly                    // like StatusOnly, but also search the history; the unit may have no record
 	Elements                   // read the states of an array's elements
+	OrderBlock                 // read the spec of a failed task; the answer has no spec if the task has released its order key
 )
 
 // An Answer is the result of a read. The fields form groups, in order of precedence: if Err,
 // Deleted or Ended is set, all later groups are meaningless.
 type Answer struct {
-	Err     error // the read failed
-	Deleted bool  // the task does not exist
+	Err       error // the read failed
+	Forbidden bool  // the cause of Err is the ACL of the task's spec
+	Deleted   bool  // the task does not exist
 
 	Ended   bool
 	Status  task.Status   // the final status, if Ended
@@ -131,7 +134,7 @@ func (b *Board) Questions() []Question {
 
 // nextQuestion picks the next read: first urgent reads, then array elements, then the cold-start backlog.
 // After those, it alternates between units that are about to be assigned, units that have left a worker,
-// and dependencies.
+// dependencies and order keys.
 func (b *Board) nextQuestion(ahead *window) (Question, bool) {
 	rq := &b.reads
 	if q, ok := rq.nextUrgent(); ok {
@@ -142,6 +145,11 @@ func (b *Board) nextQuestion(ahead *window) (Question, bool) {
 	}
 	if q, ok := rq.nextOfBacklog(b.retention.order); ok {
 		return q, true
+	}
+	if rq.lastID%4 == 3 {
+		if q, ok := b.nextOrderRead(); ok {
+			return q, true
+		}
 	}
 	if rq.lastID%4 == 1 {
 		if q, ok := b.deps.nextRead(); ok {
@@ -157,6 +165,9 @@ func (b *Board) nextQuestion(ahead *window) (Question, bool) {
 		return q, true
 	}
 	if q, ok := rq.nextWaiting(ahead); ok {
+		return q, true
+	}
+	if q, ok := b.nextOrderRead(); ok {
 		return q, true
 	}
 	return b.deps.nextRead()
@@ -229,7 +240,7 @@ func (rq *readQueue) start(q Question) Question {
 		rq.orphansInFlight++
 	}
 	q.id = rq.lastID
-	if q.Read != EndOnly && q.Read != Elements {
+	if q.Read != EndOnly && q.Read != Elements && q.Read != OrderBlock {
 		rq.units.get(q.Unit).question = q.id
 	}
 	return q

@@ -14,6 +14,7 @@ type retention struct {
 	events   *eventLog
 	units    *unitTable
 	deps     *dependencies
+	blockers *orderFailures
 	maxAge   time.Duration // see Limits.Retention
 	maxCount int           // see Limits.Retain
 
@@ -155,7 +156,7 @@ func (rt *retention) dueMoves() (out []Move) {
 	}
 	for len(out) < retireBatch && len(rt.order) > 0 && !rt.deps.isIncomplete() {
 		e := rt.order[0]
-		if r := rt.units.get(e.unit); r != nil && r.state == ended && !rt.deps.pin(e) {
+		if r := rt.units.get(e.unit); r != nil && r.state == ended && !rt.blockers.pin(e) && !rt.deps.pin(e) {
 			keep := rt.maxAge + slack
 			if excess > 0 {
 				keep = min(keep, shortest)
@@ -209,7 +210,7 @@ func (rt *retention) excess() int {
 
 // surplus returns the number of finished tasks that can move to the history, minus the count limit.
 func (rt *retention) surplus() int {
-	kept := rt.deps.pinned + len(rt.keptArrays) + len(rt.results.sizes) + len(rt.reserved.tasks)
+	kept := rt.deps.pinned + len(rt.blockers.pinned) + len(rt.keptArrays) + len(rt.results.sizes) + len(rt.reserved.tasks)
 	return rt.units.count[ended] - kept - len(rt.early.due) - rt.maxCount
 }
 

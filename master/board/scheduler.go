@@ -30,6 +30,7 @@ type Board struct {
 	reads      readQueue
 	timers     timers
 	deps       dependencies
+	order      orderTable
 	directives directives
 	bulk       bulkRequests
 	arrays     arrayTable
@@ -97,6 +98,7 @@ func New(l Limits, now time.Time) *Board {
 	b.retention = retention{clock: c, events: &b.events, units: units, deps: &b.deps, maxAge: l.Retention, maxCount: l.Retain, hasHistory: !l.NoHistory}
 	b.retention.results.maxBytes = l.RetainBytes
 	b.retention.reserved.maxBytes = int64(l.ReserveBytes)
+	b.order, b.retention.blockers = newOrderTable(), &b.order.failures
 	b.waiting.cluster.Tasks, b.waiting.cluster.Bytes = l.MaxWaiting, l.MaxWaitingBytes
 	return b
 }
@@ -162,6 +164,7 @@ func (b *Board) reset() {
 	b.workers.recountAssigned()
 	b.workers.resetIndexes()
 	b.deps.reset(b.retention.add)
+	b.resetOrder()
 	b.retention.reset()
 }
 

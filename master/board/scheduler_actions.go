@@ -116,6 +116,7 @@ const (
 	EndManaged                // end a workflow or a fan-out with the result of its job
 	Edit                      // rewrite the spec of a waiting task
 	Replace                   // cancel a waiting task in favor of a newer debounced task
+	ReleaseOrder              // mark a failed task, so that it stops blocking its order key
 )
 
 // kindNames appear in GET /api/board, so they must not change.
@@ -123,7 +124,7 @@ var kindNames = [...]string{
 	Assign: "assign", Reassign: "reassign", Requeue: "queue again", EndDead: "dead", EndLost: "lost", EndExpired: "expired", Unassign: "drop",
 	RemoveList: "dismiss", Deregister: "deregister", Cancel: "cancel", CancelRunning: "cancel running", CancelLost: "cancel", Confirm: "confirm", Refuse: "refuse",
 	Hold: "hold", Release: "release", Skip: "skip", SaveElements: "save elements", EndElements: "end elements", EndArray: "end array", Retire: "forget", TrimHistory: "trim history",
-	Erase: "erase", EndManaged: "end workflow", Edit: "edit", Replace: "replace",
+	Erase: "erase", EndManaged: "end workflow", Edit: "edit", Replace: "replace", ReleaseOrder: "release order key",
 }
 
 // Ending returns the final status that EndDead, EndLost or EndExpired writes. It is empty for other kinds.
@@ -233,6 +234,8 @@ func (b *Board) MoveEnded(m Move, result Result) {
 		b.removalEnded(m.Unit, m, result)
 	case m.Kind == Edit:
 		b.editEnded(m, r, result)
+	case m.Kind == ReleaseOrder:
+		b.orderReleased(m.Unit, result)
 	case m.Kind == RemoveList:
 		if w := b.workers.byName[m.From]; w != nil && result == Done {
 			w.setHasList(false)
@@ -313,6 +316,7 @@ func (b *Board) moveDone(m Move, r *record) {
 	case Retire:
 		b.retention.inFlight--
 		b.units.setState(r, deleted)
+		b.leaveOrder(m.Unit)
 		if r.listing != b.units.listing && r.holders == 0 {
 			b.remove(m.Unit, r)
 		}

@@ -23,6 +23,7 @@ type classKey struct {
 	isWorkflow bool
 	undecided  bool // the condition has not been evaluated
 	isHook     bool // see [Board.Hooks]
+	isOrdered  bool // the units have order keys
 	queueName  string
 	ownerName  string
 	needs      string // see [task.Demand.Key]
@@ -36,6 +37,7 @@ type classKey struct {
 
 func classKeyOf(s task.Spec) classKey {
 	k := classKey{priority: int8(s.Urgency()), isArray: s.Array != nil, isHook: s.HookOf != "", queueName: s.QueueName(), ownerName: ownerOf(&s), needs: s.Demand().Key()}
+	k.isOrdered = s.OrderKey != ""
 	k.undecided = s.AwaitsCondition()
 	k.isWorkflow, k.isManaged = s.Workflow != nil, s.Workflow != nil || s.AwaitsItems() || k.undecided
 	k.depth = int8(min(max(0, s.Depth), task.MaxDepth))
@@ -125,6 +127,7 @@ type classTable struct {
 	wasCompacted bool     // classes have been freed since the last call of workerTable.updatePools
 
 	hasNeeds      bool          // some class has, or once had, resource requirements
+	hasOrdered    bool          // some class has, or once had, order keys
 	hasExclusions bool          // some class excludes, or once excluded, a worker
 	compactedAt   time.Duration // clock.elapsed at the last compaction
 }
@@ -177,6 +180,7 @@ func (t *classTable) intern(of task.Seq, s task.Spec, declinedBy ...string) (id 
 	}
 	t.hasNeeds = t.hasNeeds || len(s.Needs) > 0 || s.Exclusive || s.Nodes > 1
 	t.hasExclusions = t.hasExclusions || k.excluded != ""
+	t.hasOrdered = t.hasOrdered || k.isOrdered
 	t.ids[k] = id
 	*t.all[id] = class{classKey: k, clock: t.queues.clock, queue: t.queues.get(k.queueName), fullDemand: s.Demand(), requires: s.Requires, unsupported: s.Unknown(t.supported)}
 	t.all[id].usage = t.owners.usageOf(t.all[id].queue, k.ownerName)

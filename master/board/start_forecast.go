@@ -27,7 +27,7 @@ const (
 
 // Report returns the position of a waiting unit, the reasons why it waits, and its predicted start.
 func (b *Board) Report(u Unit) placement.Report {
-	r := placement.Report{Place: b.Place(u), Causes: b.Causes(u)}
+	r := placement.Report{Place: b.Place(u), Causes: b.Causes(u), Order: b.orderWait(u)}
 	if r.Before < 0 || !b.leading {
 		return r
 	}

@@ -19,6 +19,9 @@ func (b *Board) Answered(q Question, a Answer) {
 	case q.Read == EndOnly:
 		b.dependencyRead(q.Unit, a)
 		return
+	case q.Read == OrderBlock:
+		b.failureRead(q, &a)
+		return
 	case q.Read == Elements:
 		b.elementsRead(q.Unit, a)
 		return
@@ -53,6 +56,7 @@ func (b *Board) Answered(q Question, a Answer) {
 	case r.state == moving: // the move's result decides the next state
 	case a.Deleted:
 		b.units.setState(r, deleted)
+		b.leaveOrder(q.Unit)
 		b.workers.unassignAll(q.Unit, r)
 		if r.holders == 0 && r.listing == 0 {
 			b.remove(q.Unit, r)
@@ -67,6 +71,9 @@ func (b *Board) Answered(q Question, a Answer) {
 		b.end(q.Unit, r, a.Status, a.Since)
 	case !isLatest: // superseded by a later question or a state change
 	case a.Err != nil:
+		if a.Forbidden {
+			b.order.barrier.forbid(q.Unit)
+		}
 		if !wasMissing { // For a missing assignment, do not park the unit: the next listing triggers another read.
 			b.park(q.Unit, r, a.Err.Error())
 		}
@@ -112,7 +119,8 @@ func (b *Board) unfinishedRead(q Question, r *record, a Answer) {
 			b.route(u, r, &a)
 		}
 	case waiting:
-		if a.Spec.Control != "" || b.classes.of(r).isManaged || b.ready.queueOf(r) != oldQueue || b.unrunnable.includes(r) || a.Held || b.clock.isFuture(a.NotBefore) || b.deps.blocks(u, r) {
+		if a.Spec.Control != "" || b.classes.of(r).isManaged || b.ready.queueOf(r) != oldQueue || b.unrunnable.includes(r) || a.Held || b.clock.isFuture(a.NotBefore) ||
+			b.deps.blocks(u, r) || b.order.blocks(u) {
 			b.route(u, r, &a)
 		}
 	}
@@ -181,6 +189,9 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 	b.addDependencies(u, &a.Spec)
 	b.keys.taskRead(u, r, a.Spec.Needs)
 	b.addReplacements(u, r, &a.Spec)
+	if a.Spec.OrderKey != "" {
+		b.orderedTaskRead(u, r, a)
+	}
 	return true
 }
 
@@ -207,7 +218,7 @@ func (b *Board) route(u Unit, r *record, a *Answer) {
 	}
 }
 
-// enqueue adds a unit to its ready queue, unless it is held or blocked by dependencies.
+// enqueue adds a unit to its ready queue, unless it is held, or waits for dependencies or its order key.
 func (b *Board) enqueue(u Unit, r *record) {
 	isBlocked := b.deps.blocks(u, r)
 	switch {
@@ -219,7 +230,7 @@ func (b *Board) enqueue(u Unit, r *record) {
 	case b.directives.holds[u].held, b.bulk.blocks(u) && !b.classes.of(r).isArray:
 		b.units.setState(r, held)
 		return
-	case isBlocked:
+	case isBlocked, b.order.blocks(u):
 		b.units.setState(r, awaitingDeps)
 		return
 	}
@@ -283,6 +294,7 @@ func (b *Board) end(u Unit, r *record, s task.Status, since time.Time) {
 	}
 	b.units.setState(r, ended)
 	r.status = statusOf(s)
+	b.orderEnded(u, s)
 	b.retention.add(endedUnit{since: since.UnixMilli(), unit: u})
 	b.workers.unassignAll(u, r)
 	b.release(u)
@@ -292,6 +304,7 @@ func (b *Board) end(u Unit, r *record, s task.Status, since time.Time) {
 // add creates the record of a unit, initially in the waiting state.
 func (b *Board) add(u Unit) *record {
 	r := b.units.add(u)
+	b.order.barrier.add(u)
 	if u.IsRange() {
 		if whole := b.units.get(u.whole()); whole != nil {
 			r.class = whole.class
@@ -317,6 +330,7 @@ func (b *Board) remove(u Unit, r *record) {
 		b.forgetHookFailure(u.ID())
 	}
 	b.release(u)
+	b.leaveOrder(u)
 	delete(b.retention.keptArrays, u)
 	b.retention.results.forget(u)
 	b.retention.reserved.forget(u)

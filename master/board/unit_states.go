@@ -11,7 +11,7 @@ const (
 	directive                 // a control request that the master has yet to execute
 	delayed                   // waiting for its start time or retry backoff
 	held                      // waiting to be released
-	awaitingDeps              // waiting for its dependencies to finish
+	awaitingDeps              // waiting for its dependencies to finish, or for its order key
 	dispatched                // an array whose runnable elements are all assigned
 	parked                    // a read or move failed; the unit is retried later
 	ended                     // has a final status, and has not moved to the history yet

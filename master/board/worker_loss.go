@@ -162,7 +162,7 @@ func (t *workerTable) mustAwaitSession(w *worker, u Unit) bool {
 // so, the master must not delete the worker's registration. It must wait for ZooKeeper to delete
 // the registration, which proves that the session has expired.
 func (t *workerTable) mayHoldLimit(w *worker) bool {
-	if len(t.classes.limits.byName) == 0 {
+	if len(t.classes.limits.byName) == 0 && !t.classes.hasOrdered {
 		return false
 	}
 	for u := range w.shares {

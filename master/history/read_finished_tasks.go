@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/record/orderkey"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/master/keys"
 	"github.com/mwqueue/mw/task"
@@ -149,6 +150,13 @@ func (h *History) readTask(ctx context.Context, f *finished, spec, attempt coord
 			return err
 		}
 		f.children = slices.DeleteFunc(f.children, func(name string) bool { return name == task.StatusName })
+		if slices.Contains(f.children, orderkey.ReleasedName) { // That child is newer than the status.
+			_, status, err := h.get(ctx, task.StatusPath(id))
+			if err != nil {
+				return err
+			}
+			r.Zxid = status.Czxid
+		}
 		if n := task.LastAttempt(f.children); n > 0 {
 			if data, _, err = h.get(ctx, task.AttemptPath(id, n)); err != nil {
 				return err

@@ -545,6 +545,8 @@ export interface TaskRequest {
   "on-failure"?: string;
   "on-failure-handler"?: string;
   "on-success"?: string;
+  "order-continue"?: boolean;
+  "order-key"?: string;
   "parent"?: string;
   "priority"?: number;
   "queue"?: string;
@@ -1835,6 +1837,8 @@ export interface TaskSpec {
   "on"?: Record<string, string>;
   "on_failure"?: TaskSpec;
   "on_success"?: TaskSpec;
+  "order_continue"?: boolean;
+  "order_key"?: string;
   "owner"?: string;
   "parent"?: string;
   "path_prefix"?: string;

@@ -78,6 +78,9 @@ func (c Submitter[R]) SubmitMany(ctx context.Context, specs []task.Spec, createA
 	// A batch must match an earlier batch entirely, but an earlier attempt may have stopped anywhere.
 	g, creating := errgroup.WithContext(ctx)
 	g.SetLimit(concurrentSubmits)
+	if slices.ContainsFunc(specs, func(s task.Spec) bool { return s.OrderKey != "" }) {
+		g.SetLimit(1)
+	}
 	for i := 0; i < len(adopted) && creating.Err() == nil; i++ {
 		g.Go(func() (err error) {
 			refs[i], err = c.findOrCreate(ctx, adopted[i], create)
@@ -137,7 +140,8 @@ func (c Submitter[R]) findOrCreate(ctx context.Context, spec task.Spec, create f
 		if !joined {
 			return ref, nil
 		}
-		if !runsAtMostOnce(spec) {
+		blocksKey := spec.OrderKey != "" && !spec.OrderContinue // A new child would wait behind the failed child.
+		if !runsAtMostOnce(spec) && !blocksKey {
 			if failed, err := c.Failed(ctx, id); err != nil {
 				return ref, err
 			} else if failed {

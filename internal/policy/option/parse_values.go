@@ -187,3 +187,12 @@ func parseHook(p *parser, value any) error {
 	p.store(hook)
 	return nil
 }
+
+// parseOrderKey rejects an empty key, with which an unset shell variable would silently disable the order.
+func parseOrderKey(p *parser, value any) error {
+	if value == "" {
+		return p.errorf("--order-key is empty: give a key, or omit the option")
+	}
+	p.store(value)
+	return nil
+}

@@ -104,6 +104,14 @@ var Table = []Option{{
 	Help: "start each element of an array after the element with the same number in the array `TASK` has succeeded",
 	Use:  Custom | NoPython | NoCron, After: task.After{If: task.IfDone, Each: task.EachElement},
 }, {
+	Name: "order-key", Type: Text, Group: Dependencies, Example: "account-7", Capability: "order",
+	Help:  "run your tasks with the order key `K` one at a time, in submit order; a failed task blocks the key until you resume or remove it",
+	Field: Field{"OrderKey", Public}, parse: parseOrderKey,
+}, {
+	Name: "order-continue", Type: Switch, Group: Dependencies, Example: "true",
+	Help:  "if the task fails and has no retries left, do not block its order key",
+	Field: Field{"OrderContinue", Public}, Requires: []string{"order-key"},
+}, {
 	Name: "if", Type: Text, Group: Dependencies, Example: "1 < 2", Capability: "step_rules",
 	Help:  "run the step only if `EXPR` is true; it can use params.NAME, steps.NAME.state, steps.NAME.result and states",
 	Field: Field{"If", Private}, Use: NoFlag, Python: "if_", parse: parseCondition,

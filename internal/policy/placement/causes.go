@@ -3,6 +3,7 @@ package placement
 import (
 	"time"
 
+	"github.com/mwqueue/mw/internal/record/orderkey"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -33,6 +34,8 @@ type Report struct {
 
 	Start time.Time `json:"start,omitzero"`  // the predicted start, if the time limits allow a prediction
 	Quota *Quota    `json:"quota,omitempty"` // set if the causes include OwnerQuota
+
+	Order *orderkey.Wait `json:"order,omitempty"` // set if the task waits for its order key
 }
 
 // A Quota describes the resource of an owner's quota that a task is waiting for.

@@ -51,6 +51,8 @@ class Options(TypedDict, total=False):
     after: Dependencies
     after_any: Dependencies
     after_failed: Dependencies
+    order_key: str
+    order_continue: bool
     if_: str
     allow_failure: bool
     finally_: bool

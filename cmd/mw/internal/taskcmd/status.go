@@ -262,6 +262,7 @@ func printStatus(w io.Writer, t ops.Details, env bool) error {
 	field("schedule", t.Spec.Schedule)
 	field("scheduled", timestampText(t.Spec.ScheduledAt))
 	field("queue", t.Spec.Queue)
+	field("order key", t.Spec.OrderKey)
 	field("needs", console.Abbreviate(t.Spec.Needs.String(), 400))
 	field("on", console.Abbreviate(console.FormatPairs(t.Spec.On), 400))
 	field("constraint", console.Abbreviate(t.Spec.Constraint, 400))

@@ -65,6 +65,7 @@ export function Settings({task, facts = []}) {
       ['Schedule', spec.schedule && html`<a href=${scheduleHref(spec.schedule)}>${spec.schedule}</a>`],
       ['Labels', chips(pairs(spec.labels).map(label => html`<a href=${href('tasks', {label})}>${label}</a>`))],
       ['Priority', spec.priority],
+      ['Order key', spec.order_key],
       ['Resources', chips(Object.entries(spec.needs ?? {}).map(([name, n]) => `${name} ${amount(name, n)}`))],
       ['Worker labels', chips(pairs(spec.on))],
       ['Timeout', spec.timeout],

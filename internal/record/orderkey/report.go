@@ -1,0 +1,48 @@
+// Package orderkey holds what the master stores and reports about order keys. Reports name tasks instead of keys.
+package orderkey
+
+import "fmt"
+
+const (
+	// Capability is required by every task that has an order key.
+	Capability = "order"
+
+	// ReleasedName is the child znode of a failed task that has stopped blocking its order key.
+	ReleasedName = "order-released"
+)
+
+// A Wait describes why a task does not have its order key.
+type Wait struct {
+	Task   string `json:"task,omitempty"`   // the full ID of the task that has the key; empty while the master loads tasks
+	Status string `json:"status,omitempty"` // the final state of that task, if it has failed
+}
+
+// MaxListed is the maximum length of [Report].Oldest.
+const MaxListed = 5
+
+// A Report describes the order keys that failed tasks block.
+type Report struct {
+	Blocked int       `json:"blocked"`
+	Oldest  []Blocker `json:"oldest,omitempty"`
+}
+
+// A Blocker is a failed task that blocks its order key.
+type Blocker struct {
+	Task    string `json:"task"`    // the short ID
+	Waiting int    `json:"waiting"` // the number of later tasks with the key
+}
+
+// A Problem is a warning for "mw status" and "mw doctor".
+type Problem struct{ Task, Text, Remedy string }
+
+// Problems returns one warning for each listed blocker.
+func (r Report) Problems() (problems []Problem) {
+	for i, b := range r.Oldest {
+		text := fmt.Sprintf("task %s failed and blocks its order key (%d waiting)", b.Task, b.Waiting)
+		if i == len(r.Oldest)-1 && r.Blocked > len(r.Oldest) {
+			text += fmt.Sprintf(", one of %d blocked keys", r.Blocked)
+		}
+		problems = append(problems, Problem{b.Task, text, fmt.Sprintf("mw resume %s, or mw rm %[1]s", b.Task)})
+	}
+	return problems
+}

@@ -1,0 +1,71 @@
+package submit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/mwqueue/mw/task"
+)
+
+func hasOrderKey(s task.Spec) bool { return s.OrderKey != "" }
+
+// shareOrderKey reports whether an order key keeps two tasks from running concurrently.
+func shareOrderKey(a, b task.Spec) bool {
+	return hasOrderKey(a) && a.OrderKey == b.OrderKey && a.Owner == b.Owner
+}
+
+// outsideOrder returns the tasks that do not share a retry's order key. Only those tasks can overlap with the
+// retry. The others may be waiting for it, so they must not prevent it.
+func (c *Client) outsideOrder(ctx context.Context, retry task.Spec, ids ...task.ID) ([]task.ID, error) {
+	if !hasOrderKey(retry) || len(ids) == 0 {
+		return ids, nil
+	}
+	found, err := c.byID(ctx, ids...)
+	return slices.DeleteFunc(slices.Clone(ids), func(id task.ID) bool { return shareOrderKey(retry, found[id].Spec) }), err
+}
+
+// isKeyHeldInOrder reports whether an unfinished task with the same order key holds the spec's idempotency key.
+func (c *Client) isKeyHeldInOrder(ctx context.Context, spec task.Spec) (bool, error) {
+	if !hasOrderKey(spec) || !spec.Unique && spec.KeyFor == 0 {
+		return false, nil
+	}
+	id, err := c.TaskWithKey(ctx, spec.Key)
+	if errors.Is(err, ErrNoTask) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	found, err := c.byID(ctx, id)
+	return found[id].Ended.IsZero() && shareOrderKey(spec, found[id].Spec), err
+}
+
+// orderReasons explains why the task does not have its order key.
+func (o *Outlook) orderReasons() []Reason {
+	w, spec := o.place.Order, &o.Task.Spec
+	if w == nil && spec.OrderKey != "" && o.Leads && !o.hasPlace {
+		text := fmt.Sprintf("may wait for an earlier task with the order key %q: the master did not respond", spec.OrderKey)
+		return []Reason{{Obstacle: Behind, Text: text}}
+	}
+	if w == nil {
+		return nil
+	}
+	r := Reason{Obstacle: Behind, Task: task.ID(w.Task)}
+	switch id := r.Task.Short(); {
+	case r.Task == "":
+		r.Text = fmt.Sprintf("waits until the master has found the first task with the order key %q", spec.OrderKey)
+	case w.Status != "":
+		r.Obstacle = OrderBlocked
+		r.Text = fmt.Sprintf("the order key %q is blocked by task %s, which ended as %s", spec.OrderKey, id, w.Status)
+		if spec.StepOf != "" {
+			r.Text += fmt.Sprintf(`; in an unfinished workflow, use "mw retry %s"`, id)
+		}
+	case r.Task == spec.Parent:
+		r.Text = fmt.Sprintf("its parent %s has the order key %q: if the parent waits for this task, cancel one of them", id, spec.OrderKey)
+	default:
+		r.Text = fmt.Sprintf("waits for task %s, which has the order key %q", id, spec.OrderKey)
+	}
+	return []Reason{r}
+}
