@@ -161,3 +161,11 @@ def outside_of_apps():
 def test_task_outside_of_apps_is_reported(app, mw_client, caplog):
     mw_client.attach(task(outside_of_apps).enqueue().id).cancel()
     assert "does not find the tasks in test_django" in caplog.text
+
+
+@pytest.mark.parametrize("name", ["durable", "async_durable"])
+def test_a_suspension_is_neither_a_failure_nor_a_finish(app, mw_client, mw_skip_sleep, name):
+    result = getattr(app, name).enqueue()
+    mw_skip_sleep(handle := mw_client.attach(result.id))
+    assert (finish(result).return_value, result.errors) == (1, [])
+    assert b"".join(handle.follow_logs()) == b"Backend RUNNING 0\nBackend RUNNING 0\nBackend SUCCESSFUL 0\n"

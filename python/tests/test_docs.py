@@ -10,7 +10,10 @@ from support import REPOSITORY, code_blocks, run
 import mwqueue as mw
 
 
-@pytest.mark.parametrize(("page", "module"), [("python.md", "app.tasks"), ("from-celery-rq.md", "shop.tasks")])
+@pytest.mark.parametrize(
+    ("page", "module"),
+    [("python.md", "app.tasks"), ("from-celery-rq.md", "shop.tasks"), ("durable-functions.md", "orders")],
+)
 def test_page(page, module, mw_worker, mw_client, tmp_path, monkeypatch):
     for block in code_blocks(f"docs/guides/{page}"):
         if block.startswith("# Celery\n"):

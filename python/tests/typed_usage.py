@@ -29,9 +29,13 @@ async def accepted(client: mw.Client) -> None:
     flow = mw.Workflow()
     step = flow.add(resize, flow.add(resize, "a").output)
     assert_type(flow.submit()[step].result(), str)
+    assert_type(mw.step("resize", resize, "a"), str)
+    assert_type(await mw.astep("fetch", fetch, "a"), bytes)
+    assert_type(mw.receive("count", "1h", returns=int), int)
 
 
 def rejected() -> None:
+    mw.step("resize", resize, 1)  # type: ignore[arg-type]
     resize.submit(1)  # type: ignore[arg-type]
     resize.submit("a", width="wide")  # type: ignore[arg-type]
     resize.submit("a", height=1)  # type: ignore[call-arg]

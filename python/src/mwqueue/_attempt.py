@@ -11,6 +11,7 @@ from typing import Any
 from ._errors import Permanent, Retry, Snooze
 from ._http import Document
 from ._job import Job, async_scopes, handlers, middlewares, running_job
+from ._journal import Exchange, Journal, running_step
 from ._options import format_duration
 from ._outcome import describe_exception
 from ._output import Output, captured
@@ -36,7 +37,8 @@ class FailedFinally(Exception):
 class Attempt:
     """One run of a job. `run` and `arun` return its report, whatever the function raises."""
 
-    def __init__(self, job: Job) -> None:
+    def __init__(self, job: Job, exchange: Exchange) -> None:
+        self._journal = job._journal = Journal(job._job, exchange)
         self._job, self._handler = job, handlers[job.handler]
         self.output = Output(job.secrets.values())
         self.error: BaseException | None = None
@@ -51,7 +53,7 @@ class Attempt:
                 result = self._encode(self._handler.call(self._job))
         except BaseException as error:
             return self.failure(error)
-        return self._report(outcome="done", result=result)
+        return self._success(result)
 
     async def arun(self) -> Document:
         """Run an `async def` function."""
@@ -63,12 +65,12 @@ class Attempt:
                     result = self._encode(await self._handler.call(self._job))
         except BaseException as error:
             return self.failure(error)
-        return self._report(outcome="done", result=result)
+        return self._success(result)
 
     @contextlib.contextmanager
     def _scope(self) -> Iterator[None]:
         job_token, output_token = running_job.set(self._job), captured.set(self.output)
-        parent_token = running_parent.set(self._job._parent)
+        parent_token, step_token = running_parent.set(self._job._parent), running_step.set(None)
         try:
             with contextlib.ExitStack() as stack:
                 for middleware in middlewares:
@@ -84,14 +86,17 @@ class Attempt:
                     error = raised
                 else:
                     return
+                self._journal.raise_if_ended()
                 raise error
             raise error  # A middleware has suppressed the exception, but the task has no result.
         finally:
             running_job.reset(job_token)
             running_parent.reset(parent_token)
+            running_step.reset(step_token)
             captured.reset(output_token)
 
     def _encode(self, value: object) -> str:
+        self._journal.raise_if_ended()  # The function has caught the suspension.
         if inspect.iscoroutine(value):
             value.close()
             raise Permanent("the function returned a coroutine; declare it and its decorators with async def")
@@ -105,8 +110,13 @@ class Attempt:
             )
         return result
 
+    def _success(self, result: str) -> Document:
+        return self._report(**self._journal.report or {"outcome": "done", "result": result})
+
     def failure(self, error: BaseException) -> Document:
         """Return the report for an exception."""
+        if self._journal.report:
+            return self._report(**self._journal.report)
         if isinstance(error, Snooze):
             return self._report(outcome="snoozed", retry_after=format_duration(error.after))
         message, traceback = describe_exception(error)

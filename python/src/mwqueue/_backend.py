@@ -57,6 +57,15 @@ class Backend(Protocol):
     def repaired(self, ref: Document) -> Document | None:
         """Return the merged runs of an array, or None if they are not available."""
 
+    def poll(self, ref: Document) -> Document | None:
+        """Return a task's outcome, or None if the task has not finished."""
+
+    def send(self, ref: Document, message: Document) -> None:
+        """Send a message with its `topic`, `value` and `key`."""
+
+    def wake(self, ref: Document) -> None:
+        """End the sleep of a suspended task, or time out its receive."""
+
     def close(self) -> None:
         """Release idle connections."""
 
@@ -181,6 +190,21 @@ class HTTPBackend:
             # After a failover, the next master can lag behind the master that reported these elements.
             if not any(row["state"] in ("waiting", "assigned", "running") for row in rows):
                 return [{**row, "position": position} for position, row in zip(positions, rows, strict=True)]
+
+    def poll(self, ref: Document) -> Document | None:
+        try:
+            outcome: Document = self.http.call("GET", f"/tasks/{ref['id']}/outcome?stamp={ref.get('stamp', '')}")
+        except APIError as error:
+            if error.code != "not_finished":
+                raise
+            return None
+        return outcome
+
+    def send(self, ref: Document, message: Document) -> None:
+        self.http.call("POST", f"/tasks/{ref['id']}/messages", message)
+
+    def wake(self, ref: Document) -> None:
+        self.http.write_once("POST", f"/tasks/{ref['id']}/wake")
 
     def close(self) -> None:
         self.http.close()

@@ -94,6 +94,14 @@ class Stopped(BaseException):
     """The worker raises this inside a plain function that is cancelled or has timed out."""
 
 
+class Suspended(BaseException):
+    """`sleep` and `receive` raise this to end the attempt. Catching it does not prevent the suspension."""
+
+
+class ReceiveTimeout(TimeoutError):
+    """No message was sent before the timeout of `receive`."""
+
+
 def seconds(delay: float | timedelta) -> float:
     """Convert a delay to seconds. Negative delays become zero, and very long ones 100 years."""
     value = delay.total_seconds() if isinstance(delay, timedelta) else float(delay)

@@ -21,6 +21,9 @@ from ._backend import Backend
 from ._codec import wire_bytes
 from ._errors import APIError, NotFound, ResultError, TaskError, Unavailable
 from ._http import Backoff, Document, Interrupted, within
+from ._job import running_job
+from ._journal import check_name
+from ._journal_values import encode_message
 from ._outcome import task_error
 from ._parent import lend_slot, lending
 from ._warnings import warn_masked
@@ -139,11 +142,7 @@ class Handle(Generic[R]):
     def done(self) -> bool:
         """Report whether the task has finished, in any state."""
         if self._outcome is None:
-            try:
-                self._outcome = self._backend.http.call("GET", self._path("/outcome"))
-            except APIError as error:
-                if error.code != "not_finished":
-                    raise
+            self._outcome = self._backend.poll(self._ref)
         return self._outcome is not None
 
     def status(self) -> Status:
@@ -170,6 +169,17 @@ class Handle(Generic[R]):
     def release(self) -> None:
         """Let a task start that was submitted with `hold=True`."""
         self._backend.http.call("POST", f"/tasks/{self.id}/release")
+
+    def send(self, topic: str, value: object = None, *, key: str | None = None) -> None:
+        """Store a message for the task's `receive`. Messages with the same topic and `key` are delivered once.
+
+        In a running task, the default key keeps a later attempt from sending the same message again.
+        """
+        check_name(topic)
+        text = encode_message(value)
+        if not key and (job := running_job.get()):
+            key = job._journal.effect_key(f"{self.id}\n{topic}\n{text}")
+        self._backend.send(self._ref, {"topic": topic, "value": text, "key": key or "py-" + os.urandom(12).hex()})
 
     def progress(self) -> Progress | None:
         """Return the last progress report, or None if the task is not running or has sent none."""
@@ -257,6 +267,7 @@ class Handle(Generic[R]):
     astatus = in_thread(status)
     acancel = in_thread(cancel)
     arelease = in_thread(release)
+    asend = in_thread(send)
     aprogress = in_thread(progress)
     alogs = in_thread(logs)
     afiles = in_thread(files)

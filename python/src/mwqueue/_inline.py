@@ -7,16 +7,17 @@ import contextlib
 import itertools
 import json
 import uuid
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 
 from . import _pickled
 from ._attempt import Attempt
 from ._client import Client, set_default_client
 from ._codec import encode
-from ._errors import Error, KeyUsed, NotFound
+from ._errors import APIError, Error, KeyUsed, NotFound
 from ._http import Document, Transport
-from ._job import Job, handlers
+from ._inline_journal import InlineJournal
+from ._job import Job, handlers, running_job
 from ._submit_hooks import run_hooks
 
 _MAX_SNOOZES = 1000
@@ -33,13 +34,15 @@ class _InlineBackend:
         self._numbers = itertools.count()
         self._tasks: dict[str, Document] = {}  # references with their outcomes, by ID
         self._keys: dict[str, tuple[Document, Document]] = {}
+        self._runs: dict[str, _Run] = {}  # by ID; a suspended task has no outcome yet
+        self._children: dict[str, Document] = {}  # by effect key
 
     @property
     def http(self) -> Transport:
         raise Error("this operation needs a cluster, but the inline mode is active; use the mw_client fixture")
 
     def submit(self, requests: Sequence[Document]) -> list[Future[Document]]:
-        return [_resolved(self._run_once(json.loads(encode(request)))) for request in requests]
+        return [_resolved(self._run_child(json.loads(encode(request)))) for request in requests]
 
     def submit_one(self, request: Document) -> Document:
         return self.submit([request])[0].result()
@@ -58,6 +61,7 @@ class _InlineBackend:
             if step.get("finally"):
                 step["after-any"] = [*step.get("after-any", ()), *ordinary]
             steps[name] = self._run({**step, "label": labels | step.get("label", {})}, steps, name)
+            self._finish(steps[name]["id"])
         failed = [step for step in steps.values() if step["outcome"]["state"] == "failed" and not step["may_fail"]]
         ref = self._store(failed[0]["outcome"] if failed else {"state": "done"})
         if failed:
@@ -65,7 +69,7 @@ class _InlineBackend:
         return {**ref, "tasks": steps}
 
     def watch(self, refs: Sequence[Document]) -> list[Future[Document]]:
-        return [_resolved(self._find(ref["id"])["outcome"]) for ref in refs]
+        return [_resolved(self._finish(ref["id"])["outcome"]) for ref in refs]
 
     def count(self, ref: Document) -> int:
         return len(self._find(ref["id"]).get("rows", ()))
@@ -76,6 +80,23 @@ class _InlineBackend:
     def repaired(self, ref: Document) -> Document | None:
         return None
 
+    def poll(self, ref: Document) -> Document | None:
+        return self._find(ref["id"]).get("outcome")
+
+    def send(self, ref: Document, message: Document) -> None:
+        if (run := self._runs.get(ref["id"])) and run.journal.is_duplicate(message):
+            return
+        run = self._unfinished(ref["id"])
+        run.journal.add(message)
+        if run.awaits and run.journal.has_message_for(run.awaits):
+            run.advance()
+
+    def wake(self, ref: Document) -> None:
+        if not (run := self._unfinished(ref["id"])).awaits:
+            raise Error(f"{ref['id']} is running, so the inline mode cannot wait for it")
+        run.journal.wake(run.awaits)
+        run.advance()
+
     def close(self) -> None:
         pass
 
@@ -84,10 +105,35 @@ class _InlineBackend:
             raise NotFound(f"{task_id} does not exist", "no_task", 404)
         return self._tasks[task_id]
 
+    def _unfinished(self, task_id: str) -> _Run:
+        if "outcome" in self._find(task_id):
+            raise APIError(f"{task_id} has already finished", "finished", 409)
+        return self._runs[task_id]
+
+    def _finish(self, task_id: str) -> Document:
+        """Skip a task's sleeps and timeouts until it has an outcome, and return its reference."""
+        while "outcome" not in (ref := self._find(task_id)):
+            run = self._runs[task_id]
+            if run.awaits and "seconds" not in (entry := run.journal.entries[run.awaits]):
+                remedy = "send it before you wait for the task, or use the mw_worker fixture"
+                raise Error(f"{task_id} waits for a message on topic {entry['name']!r}; {remedy}")
+            self.wake(ref)
+        return ref
+
     def _store(self, outcome: Document) -> Document:
         ref: Document = {"id": f"task-{next(self._numbers):010d}", "outcome": outcome}
         self._tasks[ref["id"]] = ref
         return ref
+
+    def _run_child(self, request: Document) -> Document:
+        """Run a task, unless a durable function has submitted it in an earlier attempt."""
+        if not (job := running_job.get()):
+            return self._run_once(request)
+        key = job._journal.effect_key(encode(request))
+        earlier = self._children.get(key) if job._job.get("replay") else None
+        if not earlier or earlier.get("outcome", {}).get("state") not in (None, "done"):
+            self._children[key] = self._run_once(request)
+        return self._children[key]
 
     def _run_once(self, request: Document) -> Document:
         final = run_hooks(request)
@@ -103,7 +149,9 @@ class _InlineBackend:
     def _run(self, request: Document, steps: dict[str, Document], name: str | None = None) -> Document:
         ref = self._run_task(request, steps)
         ref |= {"name": name, "handler": request["handler"], "may_fail": bool(request.get("allow-failure"))}
-        if ref["outcome"]["state"] == "failed":
+        if "outcome" not in ref:
+            self._runs[ref["id"]].on_failure = lambda: self._run_failure_hook(request, ref, ref)
+        elif ref["outcome"]["state"] == "failed":
             self._run_failure_hook(request, ref, ref)
         return ref
 
@@ -122,7 +170,8 @@ class _InlineBackend:
             "MW_ENDED_ATTEMPTS": str(ref["outcome"].get("attempts", 1)),
             "MW_ENDED_STEP": failed["name"] or "",
         }
-        self._run_task({"handler": hook, "env": env, "label": request.get("label", {}), "ended": ended}, {})
+        hook_request = {"handler": hook, "env": env, "label": request.get("label", {}), "ended": ended}
+        self._finish(self._run_task(hook_request, {})["id"])
 
     def _run_task(self, request: Document, steps: dict[str, Document]) -> Document:
         if request.get("handler") == _pickled.HANDLER:
@@ -132,7 +181,7 @@ class _InlineBackend:
         ref, after, runs = self._store({"state": "skipped"}), [], True
         for field in "after", "after-any", "after-failed", "each-from":
             for name in request.get(field, ()):
-                source = steps.get(name) or self._find(name)
+                source = steps.get(name) or self._finish(name)
                 state = source["outcome"]["state"]
                 if field == "after" and state == "failed" and source.get("may_fail"):
                     state = "done"
@@ -151,14 +200,16 @@ class _InlineBackend:
             values = json.loads(after[-1]["result"]) if runs else [None]
         if values is None:
             if runs:
-                ref["outcome"] = _run_job({**job, "payload": request.get("run")}, request.get("retries", 0))
+                del ref["outcome"]
+                self._runs[ref["id"]] = _Run(ref, {**job, "payload": request.get("run")}, request)
+                self._runs[ref["id"]].advance()
             return ref
         ref["rows"], ref["count"] = [], len(values)
         for position, value in enumerate(values):
-            element = {**job, "payload": value, "index": position + 1}
-            outcome: Document = (
-                _run_job(element, request.get("retries", 0)) if runs else {"state": "skipped", "last": {}}
-            )
+            element: Document = {"outcome": {"state": "skipped", "last": {}}}
+            if runs:
+                _Run(element, {**job, "payload": value, "index": position + 1}, request).advance()
+            outcome = element["outcome"]
             row: Document = {
                 "position": position,
                 "element": position + 1,
@@ -176,12 +227,39 @@ def _dependency(ref: Document) -> Document:
     return {**fields, "elements": ref["rows"]} if "rows" in ref else fields
 
 
-def _run_job(job: Document, retries: int) -> Document:
-    """Run a job with its retries, without any delays, and return its outcome."""
-    key = str(uuid.uuid4())
-    for number in range(1, retries + _MAX_SNOOZES):
-        fields: Document = {**json.loads(encode(job)), "attempt": number, "fence": number, "idempotency_key": key}
-        attempt = Attempt(Job(fields, lambda fraction, text: None))
+class _Run:
+    """The attempts of one job. It stores the outcome in the job's reference."""
+
+    def __init__(self, ref: Document, job: Document, request: Document) -> None:
+        self._ref, self._job = ref, {**job, "idempotency_key": str(uuid.uuid4())}
+        self._retries: int = request.get("retries", 0)
+        self._numbers = iter(range(1, self._retries + _MAX_SNOOZES))
+        self.journal = InlineJournal(bool(request.get("at-most-once")))
+        self.awaits = ""  # set while the job is suspended
+        self.on_failure: Callable[[], None] = lambda: None
+
+    def advance(self) -> None:
+        """Run attempts without any delays, until the job finishes or is suspended."""
+        self.awaits = ""
+        for number in self._numbers:
+            report = self._attempt(number)
+            if "awaits" in report and not self.journal.has_message_for(report["awaits"]):
+                self.awaits = report["awaits"]
+                return
+            if report["outcome"] == "failed" and self._retries > 0 and not report.get("permanent"):
+                self._retries -= 1
+            elif report["outcome"] != "snoozed":
+                self._ref["outcome"] = {"state": report["outcome"], "last": report, "attempts": number}
+                if report["outcome"] == "failed":
+                    self.on_failure()
+                return
+        handler = self._job["handler"]
+        raise Error(f"{handler} snoozed {_MAX_SNOOZES} times; the inline mode does not wait between attempts")
+
+    def _attempt(self, number: int) -> Document:
+        fields: Document = json.loads(encode(self._job))
+        fields |= {"attempt": number, "fence": number, "replay": bool(self.journal.entries)}
+        attempt = Attempt(Job(fields, lambda fraction, text: None), self.journal.exchange)
         if attempt.is_async:
             with ThreadPoolExecutor(1) as thread:  # The calling thread may be running an event loop.
                 report = thread.submit(asyncio.run, attempt.arun()).result()
@@ -189,11 +267,7 @@ def _run_job(job: Document, retries: int) -> Document:
             report = attempt.run()
         if report.get("error", "").startswith("KeyboardInterrupt:"):
             raise KeyboardInterrupt
-        if report["outcome"] == "failed" and retries > 0 and not report.get("permanent"):
-            retries -= 1
-        elif report["outcome"] != "snoozed":
-            return {"state": report["outcome"], "last": report, "attempts": number}
-    raise Error(f"{job['handler']} snoozed {_MAX_SNOOZES} times; the inline mode does not wait between attempts")
+        return report
 
 
 class _InlineClient(Client):
@@ -206,7 +280,8 @@ def inline() -> Iterator[Client]:
     """Run submitted functions immediately in this process, for unit tests.
 
     Arguments, results and errors are encoded as on a cluster, and middleware and retries apply.
-    Delays, timeouts and resource options are ignored.
+    Delays, timeouts and resource options are ignored. A task that calls `sleep` or `receive` stays
+    suspended; waiting for its result skips its sleeps and timeouts.
     """
     client = _InlineClient()
     previous = set_default_client(client)

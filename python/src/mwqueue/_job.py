@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 from ._codec import encode, wire_bytes
 from ._envelope import FAN_OUT, without_envelope, without_tags
 from ._http import Document
+from ._journal import Journal
 from ._parent import Parent
 from ._warnings import warn, warn_masked
 
@@ -23,6 +24,8 @@ if TYPE_CHECKING:
 
 class Job:
     """One attempt of a task. `current_job` returns it."""
+
+    _journal: Journal  # set by the attempt
 
     def __init__(
         self, job: Document, report_progress: Callable[[float, str], None], parent: Parent | None = None

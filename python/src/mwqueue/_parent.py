@@ -12,6 +12,7 @@ from contextvars import ContextVar
 from typing import TYPE_CHECKING, TypeVar
 
 from ._http import Document
+from ._journal import running_step
 
 if TYPE_CHECKING:
     from ._backend import Backend
@@ -54,6 +55,8 @@ class Parent:
     def child_key(self, request: str) -> str:
         """Return an idempotency key that is the same in every attempt. Equal requests get different keys."""
         identity = f"{self._job['idempotency_key']}/{self._job.get('index', 0)}"
+        if step := running_step.get():  # A replay skips the step, which must not shift the counts of other children.
+            identity += f"/{step.name}#{step.n}"
         digest = hashlib.sha256(f"{identity}/{request}".encode()).hexdigest()[:32]
         with self._lock:
             self._children[digest] += 1

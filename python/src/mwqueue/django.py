@@ -218,7 +218,7 @@ def _apply_attempts(result: TaskResult, details: _wire.OpsDetails) -> None:
     runs, state = details["runs"] or [], details["state"]
     result.worker_ids.extend(run.get("worker", "") for run in runs)
     failures = [run for run in runs if run["outcome"] != "done" and not run.get("error", "").startswith("snoozed")]
-    result.errors.extend(_task_error(result.id, run["outcome"], run) for run in failures)
+    result.errors.extend(_task_error(result.id, run["outcome"], run) for run in failures if "awaits" not in run)
     starts: list[str | None] = [run["started"] for run in runs if "started" in run]
     if "ended" in details:
         status = TaskResultStatus.SUCCESSFUL if state == "done" else TaskResultStatus.FAILED
@@ -249,9 +249,11 @@ def _run(task: Task, job: Job) -> Any:
     has_returned = False
     try:
         value = task.call(*context, *result.args, **result.kwargs)
+        job._journal.raise_if_ended()
         has_returned = True
         value = normalize_json(value)
     except BaseException as error:
+        job._journal.raise_if_ended()  # A suspended task has not finished.
         if has_returned:
             error.add_note("The function succeeded and is not retried. Return a value that JSON can represent.")
         message, traceback = describe_exception(error)

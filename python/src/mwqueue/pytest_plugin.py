@@ -9,7 +9,7 @@ import pytest
 
 from ._client import Client, set_default_client
 from ._inline import inline
-from .testing import DevCluster, Worker
+from .testing import DevCluster, Worker, skip_sleep
 
 
 @pytest.fixture(scope="session")
@@ -42,3 +42,9 @@ def mw_inline() -> Iterator[Client]:
     """Run submitted functions immediately in the test's process."""
     with inline() as client:
         yield client
+
+
+@pytest.fixture
+def mw_skip_sleep() -> Callable[..., None]:
+    """A function that waits until a task is suspended, and then ends its sleep or times out its receive."""
+    return skip_sleep

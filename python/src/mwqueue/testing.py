@@ -13,12 +13,13 @@ import tempfile
 import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Self
+from typing import Any, Self
 
 from ._client import Client
-from ._errors import ConfigError, Error
+from ._errors import APIError, ConfigError, Error
+from ._handle import Handle
 
-__all__ = ["DevCluster", "Worker", "find_mw"]
+__all__ = ["DevCluster", "Worker", "find_mw", "skip_sleep"]
 
 _TIMEOUT = 120
 
@@ -29,6 +30,22 @@ def find_mw() -> str:
     if found := shutil.which(os.environ.get("MW_BINARY") or "mw", path=path):
         return os.path.abspath(found)
     raise ConfigError("cannot find the mw binary: install a platform wheel, add mw to PATH, or set MW_BINARY")
+
+
+def skip_sleep(task: Handle[Any], timeout: float = _TIMEOUT) -> None:
+    """Wait until a task is suspended, and then end its sleep or time out its receive."""
+    deadline = time.monotonic() + timeout
+    while True:
+        try:
+            return task._backend.wake(task._ref)
+        except APIError as error:
+            if error.code == "finished":
+                raise error from task.exception()
+            if error.code != "not_suspended":
+                raise
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"{task.id} has not called sleep or receive after {timeout} s; is a worker running?")
+        time.sleep(0.02)
 
 
 class _Process:

@@ -1,9 +1,12 @@
+import contextlib
 import time
 from pathlib import Path
 
 from django.dispatch import receiver
 from django.tasks import task
 from django.tasks.signals import task_finished, task_started
+
+import mwqueue as mw
 
 
 @receiver([task_started, task_finished])
@@ -42,3 +45,18 @@ def second_attempt(context):
 def wait_for(path):
     while not Path(path).exists():
         time.sleep(0.01)
+
+
+@task
+def durable():
+    first = mw.step("attempt", lambda: mw.current_job().attempt)
+    with contextlib.suppress(BaseException):
+        mw.sleep("month", "30d")
+    return first
+
+
+@task
+async def async_durable():
+    first = await mw.astep("attempt", lambda: mw.current_job().attempt)
+    await mw.asleep("month", "30d")
+    return first

@@ -1,7 +1,8 @@
 """A child process, which imports the task modules and runs jobs.
 
 The supervisor sends one JSON object per line: a job, a "stop" or a "log" message. The child sends "ready"
-or "fatal" once, and then "progress", "output", "wait", "sigterm" and "report" messages.
+or "fatal" once, and then "progress", "output", "wait", "journal", "sigterm" and "report" messages.
+The replies to "journal" arrive on the lifeline pipe, because a job can occupy the thread that reads the channel.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ import contextlib
 import contextvars
 import ctypes
 import importlib
+import itertools
 import json
 import logging
 import os
@@ -21,13 +23,14 @@ import sys
 import threading
 import traceback
 from collections.abc import Callable, Iterable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 
 from .. import _pickled
 from .._attempt import Attempt
 from .._errors import Stopped
 from .._http import Document
 from .._job import Job, handlers
+from .._journal import new_future
 from .._output import Tee, captured
 from .._parent import Parent, set_process_parent
 from .failure_log import log_exception, log_failure
@@ -48,6 +51,8 @@ class _Channel:
         self._settings = settings
         self._max_memory = settings.max_memory_per_child
         self._running: dict[str, tuple[Document, Attempt]] = {}
+        self._request_numbers = itertools.count()
+        self._replies: dict[int, Future[Document]] = {}
         self.sigterm = SigtermMonitor(lambda is_harmful: self.send(sigterm=is_harmful))
 
     def messages(self) -> Iterable[Document]:
@@ -68,13 +73,21 @@ class _Channel:
         def set_waiting(waiting: bool) -> None:
             self.send(wait={"id": job["id"], "waiting": waiting})
 
+        def exchange(route: str, body: Document) -> Future[Document]:
+            if os.getpid() != self._pid:
+                raise RuntimeError("a forked process cannot use the task's journal; call step in the task's process")
+            number = next(self._request_numbers)
+            reply = self._replies[number] = new_future()
+            self.send(journal={"number": number, "route": route, "body": {**body, "job": job["id"]}})
+            return reply
+
         parent = Parent(job, set_waiting)
         if self._settings.has_task_token:
             if job.get("token_confined"):
                 parent.token = ""
         elif self._settings.pool == "process":
             set_process_parent(parent)
-        attempt = Attempt(Job(job, report_progress, parent))
+        attempt = Attempt(Job(job, report_progress, parent), exchange)
         self._running[job["id"]] = job, attempt
         return attempt
 
@@ -91,6 +104,19 @@ class _Channel:
             self.send(report={**report, "id": job_id}, excess_memory=used)
         else:
             self.send(report={**report, "id": job_id})
+
+    def read_lifeline(self, lifeline: int) -> None:
+        """Deliver the replies to journal requests. When the supervisor is gone, kill this process and its children."""
+        pending = bytearray()
+        try:
+            while chunk := os.read(lifeline, 1 << 16):
+                pending += chunk
+                if b"\n" in chunk:
+                    *lines, pending = pending.split(b"\n")
+                    for message in map(json.loads, lines):
+                        self._replies.pop(message["number"]).set_result(message["reply"])
+        finally:
+            kill_tree(os.getpid())
 
     def monitor(self) -> None:
         """Forward signals and the output of the running jobs, until the channel closes."""
@@ -197,11 +223,6 @@ def _raise_in_thread(thread_id: int, kind: type[BaseException] | None) -> None:
     ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread_id), ctypes.py_object(kind) if kind else None)
 
 
-def _exit_with_supervisor(lifeline: int) -> None:
-    os.read(lifeline, 1)
-    kill_tree(os.getpid())
-
-
 def _load(settings: Settings) -> None:
     if settings.django:
         importlib.import_module("mwqueue._worker.django_setup").setup_worker()
@@ -219,7 +240,7 @@ def main() -> None:
     channel, lifeline = _Channel(int(sys.argv[1]), settings), int(sys.argv[2])
     del sys.argv[1:]
     os.set_inheritable(lifeline, False)
-    threading.Thread(target=_exit_with_supervisor, args=(lifeline,), daemon=True).start()
+    threading.Thread(target=channel.read_lifeline, args=(lifeline,), daemon=True).start()
     channel.sigterm.install()
     threading.Thread(target=channel.monitor, daemon=True).start()
     os.register_at_fork(after_in_child=lambda: captured.set(None))

@@ -163,6 +163,10 @@ class Lease:
         """Accept no more jobs."""
         self._shutdown.set()
 
+    def holds(self, job_id: str) -> bool:
+        """Report whether a job belongs to this lease."""
+        return job_id in self._held
+
     def kill_jobs(self) -> None:
         """Kill the jobs of an expired lease."""
         self._pool.return_queued()

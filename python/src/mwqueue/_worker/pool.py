@@ -40,6 +40,9 @@ class Listener(Protocol):
     def on_status_change(self) -> None:
         """The progress, the output or the number of lent slots has changed."""
 
+    def on_journal_request(self, request: Document, respond: Callable[[Document], None]) -> None:
+        """A job needs a reply from its journal."""
+
     def on_processes_change(self) -> None:
         """A child has started or exited."""
 
@@ -350,6 +353,8 @@ class Pool:
                 job.output = job.output or Output(job.fields.get("secrets", {}).values())
                 job.output.apply_update(output["update"])
                 self._listener.on_status_change()
+        elif request := message.get("journal"):
+            self._listener.on_journal_request(request, process.respond)
         elif "sigterm" in message:
             self._on_sigterm(child, is_harmful=message["sigterm"])
         elif "ready" in message:

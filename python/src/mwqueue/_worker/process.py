@@ -20,6 +20,40 @@ from .settings import Settings
 _BOOTSTRAP = "from mwqueue._worker.child import main; main()"
 
 
+class _Writer:
+    """Writes lines of JSON to a descriptor without blocking."""
+
+    def __init__(self, descriptor: int) -> None:
+        self._descriptor, self._loop = descriptor, asyncio.get_running_loop()
+        self._pending = bytearray()
+        self._stopped = False
+        os.set_blocking(descriptor, False)
+
+    def send(self, message: Document) -> None:
+        if self._stopped:
+            return
+        was_blocked = bool(self._pending)
+        self._pending += json.dumps(message).encode() + b"\n"
+        if not was_blocked and not self._write():
+            self._loop.add_writer(
+                self._descriptor, lambda: self._write() and self._loop.remove_writer(self._descriptor)
+            )
+
+    def stop(self) -> None:
+        """Discard all further messages, so that the descriptor can be closed."""
+        self._stopped = True
+        self._loop.remove_writer(self._descriptor)
+
+    def _write(self) -> bool:
+        try:
+            del self._pending[: os.write(self._descriptor, self._pending)]
+        except BlockingIOError:
+            pass
+        except OSError:  # The child has exited.
+            self._pending.clear()
+        return not self._pending
+
+
 class Process:
     """A child in its own process group, which also contains the programs that its jobs start."""
 
@@ -44,7 +78,8 @@ class Process:
         self.pid = self._popen.pid
         theirs.close()
         os.close(lifeline)
-        self._incoming, self._outgoing = bytearray(), bytearray()
+        self._incoming = bytearray()
+        self._messages, self._replies = _Writer(self._socket.fileno()), _Writer(self._lifeline)
         self._exited = False
         self._socket.setblocking(False)
         self._loop.add_reader(self._socket, self._read)
@@ -52,10 +87,11 @@ class Process:
 
     def send(self, message: Document) -> None:
         """Send a message without blocking."""
-        was_blocked = bool(self._outgoing)
-        self._outgoing += json.dumps(message).encode() + b"\n"
-        if not was_blocked and not self._write():
-            self._loop.add_writer(self._socket, lambda: self._write() and self._loop.remove_writer(self._socket))
+        self._messages.send(message)
+
+    def respond(self, reply: Document) -> None:
+        """Like `send`, for the reply to a journal request."""
+        self._replies.send(reply)
 
     def interrupt(self) -> None:
         """Raise `Stopped` in the job of a child that runs one job at a time."""
@@ -71,15 +107,6 @@ class Process:
         if not self._exited:
             with contextlib.suppress(ProcessLookupError, PermissionError):
                 os.killpg(self._popen.pid, signal.SIGKILL)
-
-    def _write(self) -> bool:
-        try:
-            del self._outgoing[: self._socket.send(self._outgoing)]
-        except BlockingIOError:
-            pass
-        except OSError:  # The child has exited.
-            self._outgoing.clear()
-        return not self._outgoing
 
     def _read(self) -> bool:
         try:
@@ -112,7 +139,8 @@ class Process:
         while self._read():
             pass
         self._loop.remove_reader(self._socket)
-        self._loop.remove_writer(self._socket)
+        self._messages.stop()
+        self._replies.stop()
         self._socket.close()
         os.close(self._lifeline)
         self._on_exit(self, code)

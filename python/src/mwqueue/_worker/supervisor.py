@@ -8,10 +8,12 @@ import os
 import signal
 import socket
 import time
+from collections.abc import Callable
 
 from .. import __version__
 from .._errors import Error
 from .._http import Document, Transport
+from .journal_relay import JournalRelay
 from .lease import Caller, Lease, LeaseExpired
 from .pool import Pool
 from .settings import Settings, WorkerError
@@ -33,6 +35,7 @@ class Supervisor:
         self._outdated: asyncio.Future[None] = self._loop.create_future()  # The newest lease has the wrong handlers.
         self._signals = 0
         self._watchdog = Watchdog(transport.login)
+        self._journal_relay = JournalRelay(transport)
         self._pool = Pool(settings, self)
 
     async def run(self) -> None:
@@ -116,6 +119,9 @@ class Supervisor:
     def on_status_change(self) -> None:
         for lease in self._leases:
             lease.send_heartbeat_soon()
+
+    def on_journal_request(self, request: Document, respond: Callable[[Document], None]) -> None:
+        self._journal_relay.forward(request, self._leases, respond)
 
     def on_processes_change(self) -> None:
         self._watchdog.update(self._pool.process_groups, [lease.instance for lease in self._leases])

@@ -1,0 +1,111 @@
+"""The encoding of step results, step errors and messages."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import inspect
+import json
+import sys
+from collections.abc import Callable
+from typing import Any
+
+from ._classes import annotations_of, declared_by
+from ._codec import decode, encode, wire_bytes
+from ._envelope import TAGGED, check_version, is_tagged
+from ._errors import Permanent, ResultError
+from ._http import Document
+from ._results import encode_result
+from ._tags import Restorer, UndeclaredClass
+
+_MAX_VALUE = 16 << 20
+_MAX_ERROR = 2 << 10
+_SCALARS = (str, int, float, bool, type(None))
+
+
+def result_hint(function: Callable[..., Any]) -> Any:
+    """Return the annotation of a callable's result."""
+    while isinstance(function := inspect.unwrap(function), functools.partial):
+        function = function.func
+    return function if isinstance(function, type) else annotations_of(function).get("return", Any)
+
+
+def encode_step(name: str, value: object, hint: Any) -> str:
+    """Encode a step's result. A failure is permanent, because each retry would repeat the step's effect."""
+    try:
+        return _within_limit(encode_result(value, hint, ()))
+    except Exception as error:
+        raise Permanent(f"cannot store the result of step {name!r}: {error}") from None
+
+
+def decode_step(entry: Document, hint: Any) -> Any:
+    """Return a step's stored result. Unlike a task's result, it never falls back to its JSON form."""
+    try:
+        value = json.loads(wire_bytes(entry.get("value")) or "null")
+        if not is_tagged(value):
+            return decode(value, hint)
+        check_version(value[TAGGED])
+        return Restorer(declared_by([hint])).join(value["value"], value["type"])
+    except Exception as error:  # The application's codecs can raise anything.
+        cause = str(error)
+        if isinstance(error, UndeclaredClass):
+            cause = cause.replace("the task's annotations", "the return annotation of the step's function")
+        raise ResultError(f"cannot decode the stored result of step {entry['name']!r}: {cause}") from error
+
+
+def encode_message(value: object) -> str:
+    """Encode a message as plain JSON, which a task in any language can receive."""
+    return _within_limit(encode(value))
+
+
+def decode_message(entry: Document, hint: Any) -> Any:
+    """Return a message. `mw send` does not require quotes around a text."""
+    text = wire_bytes(entry.get("value")).decode(errors="surrogateescape")
+    try:
+        value = json.loads(text or "null")
+    except ValueError:
+        value = text
+    try:
+        return text if hint is str and not isinstance(value, str | None) else decode(value, hint)
+    except Exception as error:
+        raise ResultError(f"cannot decode the message on topic {entry['name']!r}: {error}") from error
+
+
+def _within_limit(text: str) -> str:
+    if len(text) > _MAX_VALUE:
+        raise ValueError(f"the value has {len(text)} bytes, over the limit of 16 MiB; use its location instead")
+    return text
+
+
+def encode_error(error: Exception, mask: Callable[[str], str]) -> str:
+    """Encode an exception's classes and its scalar attributes, so that a replay takes the same `except` clause."""
+
+    def short(value: Any) -> Any:
+        return mask(value)[:300] if isinstance(value, str) else value
+
+    classes = [[cls.__module__, cls.__qualname__] for cls in type(error).__mro__ if issubclass(cls, Exception)]
+    args = [short(each if isinstance(each, _SCALARS) else repr(each)) for each in error.args]
+    named = vars(error) | ({"errno": error.errno} if isinstance(error, OSError) else {})
+    fields = {name: short(value) for name, value in named.items() if isinstance(value, _SCALARS)}
+    for parts in (classes, args, fields), (classes, [], fields), (classes, args, {}):
+        if len(text := json.dumps(parts)) <= _MAX_ERROR:
+            return text
+    return json.dumps((classes[:3], [], {}))
+
+
+def decode_error(text: str) -> Exception:
+    """Invert `encode_error`. It imports nothing, and uses a base class if the class is not available."""
+    with contextlib.suppress(ValueError, TypeError):
+        classes, args, fields = json.loads(text)
+        for module, name in classes:
+            with contextlib.suppress(LookupError, TypeError, AttributeError):
+                cls: Any = sys.modules[module]
+                for part in name.split("."):
+                    cls = vars(cls)[part]
+                if issubclass(cls, Exception):
+                    error: Exception = cls.__new__(cls)
+                    error.args = tuple(args)
+                    for field, value in fields.items():
+                        setattr(error, field, value)
+                    return error
+    return RuntimeError(text)

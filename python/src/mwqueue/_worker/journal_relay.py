@@ -1,0 +1,59 @@
+"""Journal requests pass through the supervisor, because only the supervisor has the worker's token."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable
+
+from .._errors import APIError, Error
+from .._http import Document, Transport
+from .lease import Caller, Lease, LeaseExpired
+
+_MAX_REQUESTS = 64
+_TIMEOUT, _FAILOVER_TIMEOUT = 30.0, 5.0
+_STALE = {"stale": True}
+
+
+class JournalRelay:
+    """Repeats each request until a master responds or the job ends. Every journal request is safe to repeat."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+        self._idle: list[Caller] = []
+        self._turns = asyncio.Semaphore(_MAX_REQUESTS)
+        self._tasks: set[asyncio.Task[None]] = set()
+
+    def forward(self, request: Document, leases: Iterable[Lease], respond: Callable[[Document], None]) -> None:
+        """Send a child's request in the background, and pass its reply to `respond`."""
+        lease = next((lease for lease in leases if lease.holds(request["body"]["job"])), None)
+
+        async def run() -> None:
+            async with self._turns:
+                reply = await self._call(lease, request["route"], request["body"]) if lease else _STALE
+            respond({"number": request["number"], "reply": reply})
+
+        self._tasks.add(task := asyncio.create_task(run()))
+        task.add_done_callback(self._tasks.remove)
+
+    async def _call(self, lease: Lease, route: str, fields: Document) -> Document:
+        def body() -> Document:
+            if not lease.holds(fields["job"]):
+                raise LeaseExpired
+            return fields
+
+        caller = self._idle.pop() if self._idle else Caller(self._transport)
+        path = f"/remote-workers/{lease.instance}/{route}"
+        first_timeout = _FAILOVER_TIMEOUT if len(self._transport.masters) > 1 else _TIMEOUT
+        try:
+            reply: Document = await caller.call("POST", path, body, _TIMEOUT, first_timeout)
+            return reply
+        except APIError as error:
+            if error.code == "no_route":
+                return {"refused": "this master does not support durable functions; upgrade all masters to 1.2"}
+            return _STALE if error.code == "stale_attempt" or error.status == 401 else {"refused": str(error)}
+        except LeaseExpired:
+            return _STALE
+        except (Error, ValueError) as error:
+            return {"refused": f"cannot use the journal: {error}"}
+        finally:
+            self._idle.append(caller)

@@ -1,0 +1,186 @@
+"""The tasks of test_durable.py. They note their effects in a file."""
+
+import asyncio
+import contextlib
+import functools
+import os
+import time
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from decimal import Decimal
+from pathlib import Path
+
+import mwqueue as mw
+
+
+@dataclass
+class Receipt:
+    total: Decimal
+    lines: tuple[int, ...]
+
+
+class Declined(ConnectionError):
+    def __init__(self, *, status):
+        super().__init__("declined")
+        self.status = status
+
+
+VALUES = [None, "", (1, 2), {1: b"\xff"}, {3}, datetime(2030, 1, 2, tzinfo=UTC), float("inf"), "é" * 100_000]
+
+
+def note(path, text):
+    with path.open("a") as file:
+        print(text, file=file)
+    return text
+
+
+def receipt() -> Receipt:
+    return Receipt(Decimal("1.10"), (1, 2))
+
+
+def poll(topic, timeout=0):
+    try:
+        return mw.receive(topic, timeout)
+    except mw.ReceiveTimeout:
+        return "timeout"
+
+
+@mw.task
+def order(path: Path):
+    charges = [mw.step("charge", note, path, f"charge-{n}") for n in range(2)]
+    approval = mw.receive("approval", returns=Receipt)
+    mw.sleep("month", "30d")
+    return [*charges, approval == receipt(), mw.step("ship", note, path, "ship")]
+
+
+@mw.task
+async def async_order(path: Path):
+    charges = await asyncio.gather(*(mw.astep("charge", asyncio.to_thread, note, path, f"charge-{n}") for n in (0, 1)))
+    approval = await mw.areceive("approval", returns=Receipt)
+    await mw.asleep("month", "30d")
+    return [*charges, approval == receipt(), await mw.astep("ship", asyncio.to_thread, note, path, "ship")]
+
+
+@mw.task
+def typed():
+    for value in VALUES:
+        assert repr(mw.step("value", lambda each: each, value)) == repr(value)
+    assert mw.step("annotated", receipt) == mw.step("partial", functools.partial(receipt)) == receipt()
+    assert mw.step("class", Receipt, Decimal("1.10"), (1, 2)) == receipt()
+    assert mw.step("method", "a".upper) == "A"
+    mw.sleep("replay", "1h")
+
+
+@mw.task
+def swallow(path: Path, then):
+    try:
+        mw.sleep("month", "30d")
+    except Exception:
+        note(path, "caught")
+    except BaseException:
+        if then == "raise":
+            raise ValueError("wrapped") from None
+        with contextlib.suppress(BaseException):
+            mw.step("early", note, path, "early")
+        return "swallowed"
+    return "slept"
+
+
+@mw.task
+async def sleep_beside_a_step(path: Path):
+    async def outlast_the_sleep():
+        note(path, "started")
+        while not mw.current_job()._journal.report and mw.current_job().attempt == 1:
+            await asyncio.sleep(0.01)
+
+    async with asyncio.TaskGroup() as group:
+        group.create_task(mw.astep("slow", outlast_the_sleep))
+        group.create_task(mw.asleep("month", "30d"))
+
+
+@mw.task
+def retry_loop(path: Path):
+    def charge(number):
+        note(path, number)
+        if number < 2:
+            raise Declined(status=503)
+
+    for number in range(5):
+        try:
+            mw.step("charge", charge, number)
+            break
+        except Declined as error:
+            assert (error.status, str(error)) == (503, "declined")
+    mw.sleep("replay", "1h")
+
+
+@mw.task(retries=1, backoff="1ms")
+def flaky(path: Path, crash=False):
+    def second():
+        note(path, "second")
+        if mw.current_job().attempt == 1:
+            raise os._exit(3) if crash else OSError
+
+    mw.step("first", note, path, "first")
+    mw.step("second", second)
+
+
+@mw.task
+def read_later(count):
+    mw.sleep("first", "1h")
+    return [poll("inbox") for _ in range(count)]
+
+
+@mw.task
+def wait_twice(timeout):
+    first = poll("inbox", timeout)
+    mw.receive("continue")
+    return [first, poll("inbox")]
+
+
+@mw.task
+def changing(path: Path):
+    if path.with_suffix(".new").exists():
+        mw.step("added", note, path, "added")
+        values = mw.step("b", str, "new-b"), mw.step("a", str, "new-a")
+        mw.sleep("pause", "365d")
+        return list(values)
+    for name in "a", "removed", "b":
+        mw.step(name, note, path, name)
+    mw.sleep("pause", "30d")
+
+
+@mw.task
+def child(path: Path):
+    return note(path, "child")
+
+
+@mw.task
+def parent(path: Path, other):
+    inside = mw.step("submit", lambda: child.submit(path).id)
+    outside = child.submit(path)
+    mw.send(other, "inbox", "hello")
+    mw.sleep("replay", "1h")
+    mw.gather([child.attach(inside), outside])
+    return inside != outside.id
+
+
+@mw.task
+def busy(path: Path):
+    while True:
+        mw.step("tick", note, path, "tick")
+        time.sleep(0.02)
+
+
+@mw.task
+def misuse(case):
+    {
+        "nested": lambda: mw.step("outer", mw.sleep, "inner", 1),
+        "called": lambda: mw.step("charge", receipt()),
+        "coroutine": lambda: mw.step("wait", asyncio.sleep, 0),
+        "unencodable": lambda: mw.step("object", lambda: object()),
+        "undeclared": lambda: mw.step("receipt", lambda: receipt()),
+        "name": lambda: mw.sleep("", 1),
+        "duration": lambda: mw.sleep("pause", "a month"),
+        "sleep": lambda: mw.sleep("pause", 1),
+    }[case]()
