@@ -10,7 +10,7 @@ const tones = {
   active: 'active running assigned cancelling follower observer standby',
   failed: 'failed timed_out dead lost expired unhealthy quarantined down broken died gone',
   warning: 'suspect paused held draining drained interrupted',
-  waiting: 'waiting scheduled blocked',
+  waiting: 'waiting scheduled blocked suspended',
   retried: 'retried',
 };
 const toneByState = new Map(Object.entries(tones).flatMap(([tone, states]) => states.split(' ').map(state => [state, tone])));

@@ -31,7 +31,7 @@ const howOf = attempt => words(attempt.outcome) + (attempt.signal ? ' by ' + att
 // Failure explains an attempt that did not succeed.
 /** @param {{attempt: wire.TaskAttempt, id: string}} props */
 export function Failure({attempt, id}) {
-  if (!attempt?.outcome || ['done', 'cancelled'].includes(attempt.outcome)) return null;
+  if (!attempt?.outcome || attempt.awaits || ['done', 'cancelled'].includes(attempt.outcome)) return null;
   return html`<${Notice} tone=${attempt.outcome === 'skipped' ? 'closed' : 'failed'} title=${capitalize(howOf(attempt))}>
     <span class="mono">${excerpt(attempt.error ?? '') || lastLine(textOf(attempt.stderr))}</span>
     ${attempt.skipped_for && attempt.skipped_for !== id && html`<> (see task <${TaskLink} id=${attempt.skipped_for} />)<//>`}

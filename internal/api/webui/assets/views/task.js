@@ -4,6 +4,7 @@ import {owns, send, stream} from '../lib/api.js';
 import {Card, Empty, Header, Meter, Notice, Pending, State, Table, WorkerLink} from '../lib/components.js';
 import {download} from '../lib/download.js';
 import {bytes, dateTime, elapsed, percent, short, textOf} from '../lib/format.js';
+import {Journal} from '../lib/journal.js';
 import {prettyJSON} from '../lib/json.js';
 import {Icon} from '../lib/icons.js';
 import {Output} from '../lib/output.js';
@@ -62,9 +63,9 @@ function Attempts({task}) {
   const attempts = [...task.runs, current].filter(Boolean).slice(-maxAttempts).reverse();
   return attempts.length > 0 && html`<${Card} title="Attempts" id="attempts"><${Table} label="Attempts" rows=${attempts} rowKey=${a => a.attempt} columns=${[
     ['Attempt', a => a.attempt, 'number'],
-    ['Outcome', a => html`<${State} state=${a.outcome} />`],
+    ['Outcome', a => html`<${State} state=${a.awaits ? 'suspended' : a.outcome} />`],
     ['Worker', a => html`<${WorkerLink} instance=${a.worker} />`, 'grow'],
-    ['Exit', a => a.signal ?? a.exit, 'number optional'],
+    ['Exit', a => !a.awaits && (a.signal ?? a.exit), 'number optional'],
     ['Started', a => a.started && dateTime(a.started), 'muted spacious'],
     ['Duration', a => elapsed(a.started, a.ended), 'number'],
     attempts.length > 1 && owns(task.owner) && ['', a => html`<a href=${withParams({attempt: a === attempts[0] ? '' : a.attempt})} aria-label=${'Output of attempt ' + a.attempt}>Output</a>`],
@@ -78,12 +79,13 @@ function PlainTask({task, params}) {
   const facts = current
     ? [['Worker', html`<${WorkerLink} instance=${current.worker} />`], ['Running for', elapsed(current.assigned)],
       ['Progress', progress?.at && html`<><${Meter} used=${progress.part} total=${1} format=${percent} /> ${progress.text}<//>`]]
-    : [['Exit code', task.exit !== undefined && String(task.exit)], ...usageFacts(last, task.spec.needs), ['Next attempt', task.next && dateTime(task.next)]];
+    : last.awaits ? [] : [['Exit code', task.exit !== undefined && String(task.exit)], ...usageFacts(last, task.spec.needs), ['Next attempt', task.next && dateTime(task.next)]];
   return html`<>
     ${!current && html`<${Failure} attempt=${last} id=${task.id} />`}
     ${last.warning && html`<${Notice}>${last.warning}<//>`}
     <div class="columns">
       <div>
+        ${mayRead && html`<${Journal} task=${task} />`}
         ${mayRead ? html`<${Output} key=${attempt} id=${task.id} attempt=${attempt} live=${!attempt && !task.ended} />` : html`<${Private} owner=${task.owner} />`}
         <${Attempts} task=${task} />
         <${Related} task=${task} />

@@ -1,0 +1,46 @@
+// The steps of a durable function, and the wait that has suspended it.
+import {html} from './html.js';
+import {Card, Empty, Pending, State, Table} from './components.js';
+import {bytes, count, dateTime, plural, textOf} from './format.js';
+import {useGet} from './poll.js';
+
+/** @typedef {wire.Get<'tasks/1/journal'>['entries']} Entries */
+/** @typedef {NonNullable<Entries>[number]} Entry */
+
+const maxEntries = 200;
+
+/** @param {Entry} entry @param {wire.OpsDetails} task */
+function stateOf(entry, task) {
+  if (entry.done) return entry.timed_out ? html`<${State} state="timed_out" tone="warning" />` : html`<${State} state="done" />`;
+  // Changed code can leave a wait behind.
+  const isAwaited = !task.ended && (task.current || task.last?.awaits === `${entry.kind}:${entry.name}#${entry.n}`);
+  return html`<${State} state=${isAwaited ? 'waiting' : 'unfinished'} />`;
+}
+
+/** @param {Entry} entry */
+function detailOf(entry) {
+  if (!entry.done) return entry.until ? 'until ' + dateTime(entry.until) : 'no timeout';
+  const value = textOf(entry.value).trim();
+  return value ? html`<span class="mono" title=${value}>${value}</span>` : entry.bytes ? bytes(entry.bytes) : '';
+}
+
+// Journal lists a task's steps, sleeps and received messages. It is empty for a plain task.
+/** @param {{task: wire.OpsDetails}} props */
+export function Journal({task}) {
+  const poll = useGet(`tasks/${task.id}/journal`, {}, task.ended ? 0 : 2000);
+  if (poll.error && poll.error.status !== 404) return html`<${Card} title="Steps"><${Pending} poll=${poll} /><//>`;
+  const entries = poll.data?.entries ?? [], unread = poll.data?.unread ?? 0;
+  if (poll.stale || entries.length + unread === 0) return null;
+  /** @type {[string, (entry: Entry) => unknown, string?][]} */
+  const columns = [
+    ['Name', entry => entry.name + (entry.n > 1 ? ` #${entry.n}` : '')],
+    ['Kind', entry => entry.kind, 'muted'],
+    ['State', entry => stateOf(entry, task)],
+    ['Value', detailOf, 'grow'],
+    ['Time', entry => dateTime(entry.at), 'muted spacious'],
+  ];
+  return html`<${Card} title="Steps" id="journal" tools=${unread > 0 && plural(unread, 'unread message')}>
+    <${Table} label="Steps" rows=${entries.slice(-maxEntries)} columns=${columns} empty="No steps yet." />
+    ${entries.length > maxEntries && html`<${Empty}>Only the last ${maxEntries} of ${count(entries.length)} steps are listed.<//>`}
+  <//>`;
+}

@@ -1,0 +1,30 @@
+package webui_test
+
+import (
+	"strings"
+	"testing"
+)
+
+// TestInteropJournal follows a durable script on its task page, as its owner and as a viewer.
+func TestInteropJournal(t *testing.T) {
+	t.Parallel()
+	c, b := newCluster(t, nil), newBrowser(t)
+	must(c.StartWorker("w1", 1))
+	id := c.as("alice", "submit", "-d", "--env", "BIN="+c.Binary(),
+		`$BIN step charge -- expr 12000 + 345; $BIN receive --timeout 0s coupon; $BIN receive approval; $BIN sleep cool-off 720h`)
+
+	p := b.signIn(c.urls[0], c.tokens["alice"])
+	p.visit("tasks/"+id, "charge step done 12345", "coupon receive timed out", "approval receive waiting no timeout", "1 suspended")
+	c.as("alice", "send", id, "approval", markup)
+	c.as("alice", "send", id, "other", "1")
+	p.shows("approval receive done "+markup, "cool-off sleep waiting until", "1 unread message", "2 suspended")
+	p.checkFaults()
+
+	p = b.signIn(c.urls[0], c.tokens["viewer"])
+	p.visit("tasks/"+id, "2 suspended")
+	p.until("a notice names the sleep", `textOf($('.notice')).includes('cool-off')`)
+	if text := p.eval(`textOf($('main'))`); strings.Contains(text, "12345") || strings.Contains(text, "exit code") {
+		t.Errorf("a viewer sees a step's value or a failure:\n%s", text)
+	}
+	p.checkFaults()
+}
