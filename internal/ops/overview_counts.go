@@ -90,7 +90,7 @@ var colorCodes = lazyregexp.New(`\x1b\[[0-9;]*[mK]`)
 // empty if there was no failure.
 func Cause(last task.Attempt) string {
 	switch line := LastLine(colorCodes().ReplaceAllString(string(failureTail(last)), "")); {
-	case last.Outcome == "" || last.Outcome == task.OutcomeDone:
+	case last.Outcome == "" || last.Outcome == task.OutcomeDone || last.Awaits != "":
 		return ""
 	case last.Error != "" && line != "" && len(last.Steps) > 0:
 		return LastLine(last.Error) + ": " + line

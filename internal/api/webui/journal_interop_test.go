@@ -18,6 +18,8 @@ func TestInteropJournal(t *testing.T) {
 	c.as("alice", "send", id, "approval", markup)
 	c.as("alice", "send", id, "other", "1")
 	p.shows("approval receive done "+markup, "cool-off sleep waiting until", "1 unread message", "2 suspended")
+	p.visit("timeline")
+	p.until("the timeline shows suspensions and no failure", `$('.attempt.waiting') && !$('.attempt.failed')`)
 	p.checkFaults()
 
 	p = b.signIn(c.urls[0], c.tokens["viewer"])

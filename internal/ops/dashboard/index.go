@@ -99,6 +99,9 @@ func (a attempt) failed() bool {
 	return a.outcome == task.OutcomeFailed || a.outcome == task.OutcomeTimedOut
 }
 
+// outcomeSuspended marks an attempt that ended in a sleep or a receive. Its record has the outcome failed.
+const outcomeSuspended task.Outcome = "suspended"
+
 type arrayProgress struct {
 	counts     array.Counts
 	samples    []sample // oldest first
@@ -177,6 +180,9 @@ func (x *index) put(t submit.Task, attempts []submit.Attempt, now time.Time) {
 		}
 	}
 	for _, a := range attempts {
+		if a.Awaits != "" {
+			a.Outcome = outcomeSuspended
+		}
 		e.addAttempt(attempt{a.Number, intern(a.Worker), intern(a.Outcome), millisOf(a.Started), millisOf(a.Ended)})
 	}
 	if e.kind == KindArray {

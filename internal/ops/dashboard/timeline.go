@@ -52,7 +52,7 @@ type Bar struct {
 	ID      string `json:"id" doc:"A task such as 42, or an element such as 42.7."`
 	Name    string `json:"name,omitempty"`    // The task's display name.
 	Attempt int    `json:"attempt,omitempty"` // The attempt's number.
-	Outcome string `json:"outcome" doc:"The attempt's outcome, or running."`
+	Outcome string `json:"outcome" doc:"The attempt's outcome, running or suspended."`
 	Start   int64  `json:"start" doc:"In Unix milliseconds. It equals the end if the start was not recorded."`
 	End     int64  `json:"end"` // In Unix milliseconds.
 	Row     int    `json:"row"` // The bar's row within its lane.
@@ -309,7 +309,8 @@ func (l *Lane) merge(width int64) {
 			continue
 		}
 		joined := kept[i]
-		if joined.Outcome == string(task.OutcomeDone) && b.Outcome != joined.Outcome {
+		isSuccess := joined.Outcome == string(task.OutcomeDone) || joined.Outcome == string(outcomeSuspended)
+		if isSuccess && b.Outcome != joined.Outcome {
 			joined = b
 		}
 		joined.Start, joined.End, joined.Count = kept[i].Start, max(kept[i].End, b.End), max(1, kept[i].Count)+max(1, b.Count)

@@ -10,7 +10,7 @@ const tickSteps = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200
 
 const barTone = outcome => outcome === 'lost' ? 'warning' : toneOf(outcome);
 
-export const LaneLegend = () => html`<${Legend} items=${[['active', 'Running'], ['done', 'Done'], ['failed', 'Failed'], ['warning', 'Interrupted'], ['closed', 'Cancelled']]} />`;
+export const LaneLegend = () => html`<${Legend} items=${[['active', 'Running'], ['done', 'Done'], ['waiting', 'Suspended'], ['failed', 'Failed'], ['warning', 'Interrupted'], ['closed', 'Cancelled']]} />`;
 
 export const markText = mark => mark.kind === 'died' ? `died; ${plural(mark.tasks ?? 0, 'task')} taken from it` : mark.kind + (mark.text ? ': ' + mark.text : '');
 
