@@ -193,7 +193,7 @@ def test_crash_resume_cancel_and_the_cli(mw_worker, queue, path, pool):
     run(find_mw(), "send", handle.id, "inbox", "yes")
     wait_until_suspended(handle, "receive:continue#1")
     assert handle.cancel() and handle.exception(PATIENCE).state == "cancelled"
-    resumed = tasks.wait_twice.attach(run(find_mw(), "resume", "--detach", handle.id).strip())
+    resumed = tasks.wait_twice.attach(run(find_mw(), "resume", handle.id).strip())
     resumed.send("continue")
     assert resumed.result(PATIENCE) == ["yes", "timeout"]
 
