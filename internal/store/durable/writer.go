@@ -142,7 +142,7 @@ func (w *Writer) tryWait(ctx context.Context, s *coordinator.Session, r journal.
 	if isSkipped {
 		consume = append(consume, coordinator.DeleteOp(mailbox+"/"+journal.SkipName(r.Key), coordinator.AnyVersion))
 	}
-	if name != "" {
+	if name != "" && !isSkipped {
 		message, err := parseRecord(s.GetEach(ctx, []string{mailbox + "/" + name})[0])
 		if coordinator.IsOutdated(err) {
 			return none, errConflict

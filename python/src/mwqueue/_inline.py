@@ -18,6 +18,7 @@ from ._errors import APIError, Error, KeyUsed, NotFound
 from ._http import Document, Transport
 from ._inline_journal import InlineJournal
 from ._job import Job, handlers, running_job
+from ._parent import reuses_children
 from ._submit_hooks import run_hooks
 
 _MAX_SNOOZES = 1000
@@ -127,7 +128,7 @@ class _InlineBackend:
 
     def _run_child(self, request: Document) -> Document:
         """Run a task, unless a durable function has submitted it in an earlier attempt."""
-        if not (job := running_job.get()):
+        if not (job := running_job.get()) or not reuses_children.get():
             return self._run_once(request)
         key = job._journal.effect_key(encode(request))
         earlier = self._children.get(key) if job._job.get("replay") else None
