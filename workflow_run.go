@@ -90,6 +90,7 @@ func (r *WorkflowRun) StepID(ctx context.Context, name string) (string, error) {
 
 // ErrNoResult reports that a step or an element has no result, usually because it has failed or was skipped.
 // Only the default encoding can detect this. With the [Encoding] option, an empty result is the zero value.
+// If the result type is a pointer or an interface, a missing result is nil instead of an error.
 var ErrNoResult = errors.New("no result: it has failed, was skipped or returned nothing")
 
 // StepResult returns the result of a step of this kind. Call it with the context of a handler whose own
@@ -134,7 +135,8 @@ func (k *Kind[A, R]) StepResults(ctx context.Context, step string) (results []R,
 // lacksResult reports whether an encoded result is absent although the kind has results. JSON is never empty.
 func (k *Kind[A, R]) lacksResult(encoded []byte) bool {
 	_, isJSON := k.codec.(jsonCodec)
-	return len(encoded) == 0 && isJSON && reflect.TypeFor[R]().Size() > 0
+	t := reflect.TypeFor[R]()
+	return len(encoded) == 0 && isJSON && t.Size() > 0 && t.Kind() != reflect.Pointer && t.Kind() != reflect.Interface
 }
 
 var errNoDependency = Permanent(errors.New(

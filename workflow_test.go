@@ -110,6 +110,9 @@ func testFailedStepsHaveNoResult(t *testing.T, c *mw.Client, serve func(*mw.Mux)
 				t.Errorf("%s: got %v and %v, want %v and ErrNoResult", step, got, err, want)
 			}
 		}
+		if got, err := mw.Define[int, *int]("optional").StepResults(ctx, "some"); err != nil || got[0] != nil || *got[1] != 2 {
+			t.Errorf("pointers: got %v and %v", got, err)
+		}
 		_, err := positive.StepResult(ctx, "zero")
 		return err
 	})

@@ -65,6 +65,9 @@ func (d dependencyReader) listFiles(ctx context.Context, after []task.After) (*f
 		return nil, err
 	}
 	l := &fileList{passed: passed, origins: make(map[blob.Name]fileOrigin)}
+	if l.warning, err = h.dropExpired(ctx, passed); err != nil {
+		return nil, err
+	}
 	for id, s := range h.sources {
 		for _, e := range s.files.entries {
 			if task.CompareIDs(id, cmp.Or(l.origins[e.Path].Task, id)) >= 0 {

@@ -199,7 +199,7 @@ func (w *Worker) listInputs(ctx context.Context, a *attempt) (l fileList, err er
 		if err != nil {
 			return l, err
 		}
-		l.origins = maps.Clone(inherited.origins)
+		l.origins, l.warning = maps.Clone(inherited.origins), inherited.warning
 		l.add(inherited.entries, func(ref blob.Ref) string { return inherited.keys[ref] })
 		l.addPassed(inherited.passed)
 	}

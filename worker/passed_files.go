@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"path"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -90,6 +92,32 @@ func (h *inheritance) newestPassed(ctx context.Context) (map[blob.Name][]passedF
 		}
 	}
 	return versions, nil
+}
+
+// dropExpired removes the passed files that were deleted with the task that wrote them, and returns a warning.
+// Otherwise a chain that outlives its first task could never continue.
+func (h *inheritance) dropExpired(ctx context.Context, versions map[blob.Name][]passedFile) (warning string, _ error) {
+	isDeleted := make(map[task.ID]bool)
+	for _, name := range slices.Sorted(maps.Keys(versions)) {
+		origin := versions[name][0].Origin
+		if _, known := isDeleted[origin.Task]; !known {
+			_, err := taskstore.Load(ctx, h.Session, origin.Task, taskstore.Parts{})
+			if isDeleted[origin.Task] = errors.Is(err, taskstore.ErrNoTask); err != nil && !isDeleted[origin.Task] {
+				return "", err
+			}
+		}
+		if !isDeleted[origin.Task] || origin.Key == "" {
+			continue
+		}
+		if isStored, err := h.Blobs.Store(downloadPatience).Has(ctx, origin.Key); err != nil {
+			return "", err
+		} else if !isStored {
+			delete(versions, name)
+			const format = "files of the deleted task %s are not inherited, starting with %.100q"
+			warning = cmp.Or(warning, fmt.Sprintf(format, origin.Task.Short(), name))
+		}
+	}
+	return warning, nil
 }
 
 // addPassed adds the passed files whose paths are free. A path with versions from unrelated chains is omitted

@@ -64,6 +64,7 @@ type ValueRequest struct {
 type ArchiveRequest struct {
 	AttemptQuery
 	Conditions
+	Partial bool `query:"partial" doc:"If some files were not kept, send the others instead of the error files_incomplete."`
 }
 
 // An AttemptQuery names one attempt of a task.

@@ -105,7 +105,13 @@ func (b *uploadBody) Read(p []byte) (int, error) {
 // ReadFiles implements [ops.Blobs].
 func (c *Client) ReadFiles(ctx context.Context, r submit.Result, read func(submit.File, io.Reader) error) error {
 	in := api.ArchiveRequest{AttemptQuery: attemptQuery(r)}
-	return download(ctx, c, api.GetArchive, in, func(body io.Reader) error { return output.ReadFiles(body, read) })
+	extract := func(body io.Reader) error { return output.ReadFiles(body, read) }
+	err := download(ctx, c, api.GetArchive, in, extract)
+	if errors.Is(err, submit.ErrFilesIncomplete) { // A 1.1.0 master has neither this error nor the parameter.
+		in.Partial = true
+		return cmp.Or(download(ctx, c, api.GetArchive, in, extract), err)
+	}
+	return err
 }
 
 // ElementFiles implements [ops.Blobs]. After an outage, a new stream continues with the next file,

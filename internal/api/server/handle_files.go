@@ -96,7 +96,10 @@ func (c *call) getArchive(ctx context.Context, in api.ArchiveRequest) error {
 		sums = append(sums, crc32.ChecksumIEEE(header))
 		return err
 	})
-	if unlessIncomplete(err) != nil {
+	if in.Partial {
+		err = unlessIncomplete(err)
+	}
+	if err != nil {
 		return err
 	}
 	c.asAttachment(string(in.ID) + ".tar")
@@ -125,7 +128,7 @@ func (c *call) writeArchive(ctx context.Context, r submit.Result, sums []uint32,
 	return archive.Close()
 }
 
-// unlessIncomplete lets an archive hold the files that were kept. The listing reports the missing files.
+// unlessIncomplete lets a partial archive hold the files that were kept.
 func unlessIncomplete(err error) error {
 	if errors.Is(err, submit.ErrFilesIncomplete) {
 		return nil

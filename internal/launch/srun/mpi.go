@@ -6,6 +6,7 @@ import (
 	"debug/elf"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -45,10 +46,10 @@ func (c CommandLine) wantsPMI(variable string) (bool, error) {
 
 // An mpiMonitor serves PMI to the ranks of a step, and detects when they must be stopped.
 type mpiMonitor struct {
-	server    *pmiServer
-	linksMPI  bool        // a rank's executable links an MPI library
-	callsInit bool        // a rank's executable imports MPI_Init
-	failure   *pmiFailure // the first failure
+	server   *pmiServer
+	linksMPI bool        // a rank's executable links an MPI library
+	programs []string    // the executables that import MPI_Init
+	failure  *pmiFailure // the first failure
 }
 
 // newMPIMonitor returns the monitor for the step's targets, and enables PMI in them. It returns an error
@@ -67,8 +68,14 @@ func newMPIMonitor(name string, targets []step.Target, size int, dir string) (*m
 	}
 	slices.Sort(programs)
 	for _, program := range slices.Compact(programs) {
-		libraries, symbols := importsOf(program, dir)
-		m.callsInit = m.callsInit || slices.ContainsFunc(symbols, isMPIInit)
+		path, _ := exec.LookPath(program)
+		if !filepath.IsAbs(path) {
+			path = filepath.Join(dir, program)
+		}
+		libraries, symbols := importsOf(path)
+		if slices.ContainsFunc(symbols, isMPIInit) {
+			m.programs = append(m.programs, path)
+		}
 		for _, library := range libraries {
 			if openMPILibrary().MatchString(library) {
 				return nil, errOpenMPI
@@ -94,11 +101,7 @@ func isMPIInit(s elf.ImportedSymbol) bool {
 }
 
 // importsOf returns the shared libraries and symbols that a program links directly, if it can be read.
-func importsOf(program, dir string) ([]string, []elf.ImportedSymbol) {
-	path, _ := exec.LookPath(program)
-	if !filepath.IsAbs(path) {
-		path = filepath.Join(dir, program)
-	}
+func importsOf(path string) ([]string, []elf.ImportedSymbol) {
 	f, err := elf.Open(path)
 	if err != nil {
 		return nil, nil
@@ -139,6 +142,31 @@ func (m *mpiMonitor) observe(run *step.Run, e step.Event) (failed bool) {
 
 // ranAlone reports whether the ranks of an MPI program have never connected to each other.
 func (m *mpiMonitor) ranAlone() bool { return m.linksMPI && m.failure == nil && !m.server.IsUsed() }
+
+// lacksPMI reports whether a program's MPI library cannot use PMI-1. If the library can, unconnected ranks
+// have not called MPI_Init, as with --version or a serial mode, and their results are valid.
+func (m *mpiMonitor) lacksPMI() bool {
+	return slices.ContainsFunc(m.programs, func(path string) bool {
+		libraries, _ := exec.Command("ldd", path).Output() // Without the list, the step fails.
+		return !hasPMIClient(string(libraries))
+	})
+}
+
+// hasPMIClient reports whether an MPI library in the output of ldd contains PMI-1's first request.
+func hasPMIClient(libraries string) bool {
+	for line := range strings.Lines(libraries) {
+		name, rest, _ := strings.Cut(strings.TrimSpace(line), " => ")
+		if !mpiLibrary().MatchString(name) {
+			continue
+		}
+		path, _, _ := strings.Cut(rest, " (0x")
+		code, _ := os.ReadFile(path)
+		if bytes.Contains(code, []byte("PMI_FD")) && bytes.Contains(code, []byte("pmi_subversion")) {
+			return true
+		}
+	}
+	return false
+}
 
 // withoutPMI removes the variables that connect an enclosing step's rank to its own launcher.
 func withoutPMI(env []string) []string {

@@ -60,3 +60,16 @@ func TestMPIInitSymbols(t *testing.T) {
 		}
 	}
 }
+
+func TestLibrariesWithPMIClient(t *testing.T) {
+	path := t.TempDir() + "/a library"
+	libraries := "\tlinux-vdso.so.1 (0x1)\n\tlibmpifort.so.12 => not found\n\tlibmpich.so.12 => " + path + " (0x2)\n"
+	for code, want := range map[string]bool{"PMI_FD\x00pmi_subversion": true, "PMI_FD\x00PMIx_Init": false} {
+		if err := os.WriteFile(path, []byte(code), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got := hasPMIClient(libraries); got != want {
+			t.Errorf("%q: got %v", code, got)
+		}
+	}
+}

@@ -298,7 +298,7 @@ func (s *session) launch(key step.PrivateKey, targets []step.Target, stdin io.Re
 	case s.mpi != nil && s.mpi.failure != nil: // The other ranks' signals are only a consequence.
 		return s.mpi.failure.Code, errors.New(s.mpi.failure.Reason)
 	case s.mpi != nil && s.mpi.ranAlone() && status.code == 0:
-		if s.mpi.callsInit { // A serial program can link MPI because of a library such as HDF5.
+		if s.mpi.lacksPMI() { // A serial program can link MPI because of a library such as HDF5.
 			return 1, errRanAlone
 		}
 		fmt.Fprintln(s.Stderr, "srun: Warning:", errRanAlone)

@@ -4,7 +4,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -14,8 +13,8 @@ import (
 // is a pipe without writers, such as the gzip of "tee >(gzip > f)". Bash does not wait for it, and killing it would
 // truncate its output. Systems without /proc have no filters.
 type FilterWait struct {
-	// Expected is true if the command's text has a process substitution. Otherwise the wait is short, because a
-	// server that was started with a pipe looks like a filter but never exits.
+	// Expected is true if the command's text has a process substitution and no piped background job. Otherwise the
+	// wait is short, because a server that was started with a pipe looks like a filter but never exits.
 	Expected bool
 
 	began   time.Time
@@ -29,8 +28,7 @@ const (
 
 // NewFilterWait starts the wait for a command that has just exited.
 func NewFilterWait(argv []string) *FilterWait {
-	hasSubstitution := func(arg string) bool { return strings.Contains(arg, " >(") }
-	return &FilterWait{Expected: slices.ContainsFunc(argv, hasSubstitution), began: time.Now()}
+	return &FilterWait{Expected: slices.ContainsFunc(argv, expectsFilters), began: time.Now()}
 }
 
 // Pending reports whether to keep waiting. The orphans function lists the command's processes whose parent has exited.

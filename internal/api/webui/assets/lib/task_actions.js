@@ -46,7 +46,8 @@ function ResumePlan({reports}) {
   const accepted = reports.filter(report => !report.error), refused = reports.filter(report => report.error);
   const rows = accepted.flatMap(({of, plan}) => (plan ?? []).map(row => ({...row, name: accepted.length > 1 && row.task !== of ? `${short(of)}/${row.name}` : row.name})));
   const running = rows.filter(row => row.action !== 'reuse'), reused = rows.filter(row => row.action === 'reuse');
-  const notes = row => [words(row.reason), row.repeats && 'repeats successful work', row.held && 'held until released', row.at && `waits until ${dateTime(row.at)}`];
+  const notes = row => [words(row.reason), row.conditional && 'a condition may skip it',
+    row.repeats && 'repeats successful work', row.held && 'held until released', row.at && `waits until ${dateTime(row.at)}`];
   return html`<>
     <p>${plural(running.length, 'task')} to run, ${count(reused.length)} reused.${rows.length > maxPlanRows && ` The first ${maxPlanRows} are listed.`}</p>
     <ul class="resume-plan" tabindex="0" aria-label="Plan">${[...running, ...reused].slice(0, maxPlanRows).map(row => html`<li>

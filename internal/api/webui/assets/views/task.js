@@ -42,17 +42,18 @@ function Result({task}) {
 function Files({task}) {
   const poll = usePoll(task.id, async signal => {
     const files = [];
+    let partial = false;
     await stream('GET', `tasks/${task.id}/files`, {signal}, file => file.type !== 'file' || files.push({...file, path: textOf(file.path)}) <= maxFiles)
-      .catch(error => { if (error.code !== 'files_incomplete') throw error; }); // The page shows the attempt's warning.
-    return files;
+      .catch(error => { if (error.code !== 'files_incomplete') throw error; partial = true; }); // The page shows the attempt's warning.
+    return {files, partial};
   }, 0);
   const save = path => download(`tasks/${task.id}/files/` + path.split('/').map(encodeURIComponent).join('/'), {}, path.split('/').pop());
-  return html`<${Card} title="Files" id="files" tools=${poll.data && html`<button onClick=${() => download(`tasks/${task.id}/archive`, {}, task.id + '.tar')}><${Icon} name="download" />All as tar</button>`}>
+  return html`<${Card} title="Files" id="files" tools=${poll.data && html`<button onClick=${() => download(`tasks/${task.id}/archive`, poll.data.partial ? {partial: true} : {}, task.id + '.tar')}><${Icon} name="download" />${poll.data.partial ? 'Kept files as tar' : 'All as tar'}</button>`}>
     ${!poll.data ? html`<${Pending} poll=${poll} />` : html`<>
-      <${Table} label="Files" rows=${poll.data.slice(0, maxFiles)} empty="No regular files." columns=${[
+      <${Table} label="Files" rows=${poll.data.files.slice(0, maxFiles)} empty="No regular files." columns=${[
         ['File', file => html`<button class="plain mono" title=${'Download ' + file.path} onClick=${() => save(file.path)}>${file.path}</button>`, 'grow'], ['Size', file => bytes(file.size), 'number'],
       ]} />
-      ${poll.data.length > maxFiles && html`<${Empty}>Only the first ${maxFiles} files are listed.<//>`}
+      ${poll.data.files.length > maxFiles && html`<${Empty}>Only the first ${maxFiles} files are listed.<//>`}
     <//>`}
   <//>`;
 }
