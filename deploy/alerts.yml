@@ -82,6 +82,14 @@ groups:
           summary: A hook failed in the last 15 minutes, so a notification may be missing. "mw status" names the hook.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#failed-or-blocked-hooks
 
+      - alert: MwJournalsNotDeleted
+        expr: max(increase(mw_journal_sweeps_failed_total[5m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The journals of removed tasks are accumulating. The master's log has the reason.
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#journals-are-not-deleted
+
       - alert: MwHookBlocked
         expr: max(mw_hooks_blocked) > 0
         for: 5m

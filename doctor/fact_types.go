@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/record/lease"
 	"github.com/mwqueue/mw/internal/record/orderkey"
 	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/internal/store/outbox"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/submit"
@@ -85,6 +86,7 @@ type Queue struct {
 
 	store          blobstore.StoreHealth
 	pools          []autoscale.Status
+	shortages      []durable.Shortage
 	undelivered    []outbox.Status
 	waiting        []submit.Task // a sample
 	missingSecrets []secretUse

@@ -51,6 +51,7 @@ var checks = []check{
 	{Check{"hooks", "hooks start and succeed"}, findHookProblems},
 	{Check{"order-keys", "no failed task blocks an order key"}, findBlockedOrderKeys},
 	{Check{"webhooks", "webhooks are delivered"}, findUndeliveredWebhooks},
+	{Check{"journals", "durable functions are within their limits"}, findJournalProblems},
 	{Check{"secrets", "the secrets of schedules and waiting tasks exist"}, findMissingSecrets},
 	{Check{"disk", "the disks have free space"}, findFullDisks},
 	{Check{"space", "artifacts have enough space"}, findStoreProblems(blobstore.ProblemSpace)},

@@ -132,6 +132,11 @@ func runScenario(t *testing.T, faults []fault) (writes []string) {
 	} else if len(faults) > 0 {
 		steps = scenarioSteps
 	}
+	if journal := (scenarioStep{"a durable function runs", runDurableFunction}); len(faults) == 0 {
+		steps = append(steps, journal)
+	} else if strings.Contains(faults[0].write, " /groups/.durable") {
+		steps = []scenarioStep{journal}
+	}
 	return runSteps(t, steps, faults)
 }
 
@@ -265,6 +270,7 @@ func runWorker(ctx context.Context, at coordinator.Config, exit func(), name, di
 	w, err := worker.New(worker.Config{
 		Coordinator: at, Listener: zktest.NewListener(), Name: name, Dir: dir, Slots: 2,
 		Handlers: map[string]worker.Handler{
+			"durable": durableHandler,
 			"succeed": func(context.Context, worker.Task) ([]byte, error) { return nil, nil },
 			"list":    func(_ context.Context, t worker.Task) ([]byte, error) { return nil, t.SetResult([]byte("[1, 2]")) },
 			"take a second": func(ctx context.Context, _ worker.Task) ([]byte, error) {

@@ -212,6 +212,7 @@ func (c *proxyConn) writes(frame []byte) (writes []string) {
 var (
 	named   = regexp.MustCompile(`^/(workers|assign|keys|queues|limits|schedules|blobstore/pins|blobstore/servers|blobstore/stores|health|history|leases)/[^/]+`)
 	unique  = regexp.MustCompile(`/skip-.*`)
+	hashed  = regexp.MustCompile(`/[0-9a-f]{32}(-|$)`)
 	numbers = regexp.MustCompile(`\d+`)
 )
 
@@ -221,6 +222,7 @@ func pattern(p string) string {
 	if strings.HasSuffix(p, "-") {
 		p += "0" // a sequential znode
 	}
+	p = hashed.ReplaceAllString(p, "/*$1")
 	p = unique.ReplaceAllString(p, "/skip")
 	return strings.ReplaceAll(numbers.ReplaceAllString(p, "*"), "task-*", "*")
 }

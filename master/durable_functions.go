@@ -11,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/master/board"
+	"github.com/mwqueue/mw/metrics"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -69,8 +70,17 @@ func (l *leader) takeWakeups(ctx context.Context) error {
 func (l *leader) sweepJournals() {
 	sweeper := durable.Sweeper{Session: l.s, Term: l.term}
 	for ctx := l.term.Context(); ctx.Err() == nil; _ = ctxtime.Sleep(ctx, journalSweepInterval) {
-		if _, err := sweeper.Sweep(ctx); err != nil && ctx.Err() == nil {
+		n, err := sweeper.Sweep(ctx)
+		if l.m.counters.journals.Store(int64(n)); err != nil && ctx.Err() == nil {
+			l.m.counters.failedSweeps.Add(1)
 			l.log.Warn().Err(err).Msg("cannot delete the journals of removed tasks; retrying in a minute")
 		}
 	}
+}
+
+func (t *counters) writeJournals(p *metrics.Page) {
+	p.Metric("mw_journals", metrics.Gauge, "Stored journals of durable functions, counted once a minute.")
+	p.Value(float64(t.journals.Load()))
+	p.Metric("mw_journal_sweeps_failed_total", metrics.Counter, "Failed attempts to delete the journals of removed tasks.")
+	p.Value(float64(t.failedSweeps.Load()))
 }

@@ -23,6 +23,8 @@ import (
 type counters struct {
 	idsLeft atomic.Pointer[uint32] // nil on a standby, and if the server's task counter wraps
 
+	journals, failedSweeps atomic.Int64 // see leader.sweepJournals
+
 	mu        sync.Mutex // protects the fields below
 	term      int32      // 0 while not leading
 	takeovers int
@@ -90,6 +92,7 @@ type load struct {
 	counts           board.Counts
 	hooks            hookhealth.Report
 	blockedKeys      int
+	suspended        int
 	backlog          backlog.Record
 	slotsWanted      map[string]int // by queue
 	disconnected     int
@@ -97,7 +100,7 @@ type load struct {
 
 func (l *leader) load() load {
 	workers, drained := l.b.Alive()
-	return load{l.b.Loads(), workers, drained, l.b.Sick(), l.b.Counts(), l.b.Hooks(), l.b.BlockedOrderKeys().Blocked, l.b.Backlog(), l.b.SlotsWanted(), l.b.Disconnected()}
+	return load{l.b.Loads(), workers, drained, l.b.Sick(), l.b.Counts(), l.b.Hooks(), l.b.BlockedOrderKeys().Blocked, l.b.Suspended(), l.b.Backlog(), l.b.SlotsWanted(), l.b.Disconnected()}
 }
 
 // Metrics returns the handler of GET /metrics. It serves the master's counters in Prometheus format
@@ -110,6 +113,7 @@ func (m *Master) Metrics() http.Handler {
 		if term == 0 {
 			return
 		}
+		m.counters.writeJournals(p)
 		ctx, cancel := context.WithTimeout(ctx, viewTimeout)
 		defer cancel()
 		reply := make(chan load, 1)
@@ -173,6 +177,8 @@ func writeLoad(p *metrics.Page, l load) {
 	for _, b := range l.hooks.Blocked {
 		blocked += b.Count
 	}
+	p.Metric("mw_tasks_suspended", metrics.Gauge, "Durable functions that sleep or wait for a message.")
+	p.Value(float64(l.suspended))
 	p.Metric("mw_hooks_blocked", metrics.Gauge, "Hooks that no worker can run, that are in a paused queue, or that are overdue.")
 	p.Value(float64(blocked))
 	p.Metric("mw_hooks_failed_total", metrics.Counter, "Hooks that ended in a failure state while this master was leading.")

@@ -324,6 +324,9 @@ func (r reader) children(ctx context.Context, id task.ID, a board.Answer) board.
 		a.Failed = attempt.Declined || attempt.Outcome == task.OutcomeFailed && !attempt.IsFree()
 		// An attempt's Deaths field also covers older attempts, which are not read here.
 		a.Deaths = max(a.Deaths, attempt.Deaths)
+		if attempt.Awaits != "" { // A long-lived task that reaches its next wait is no poison task.
+			a.Deaths = 0
+		}
 		if attempt.IsFree() && !attempt.Declined { // the scheduler needs every declined attempt
 			free = append(free, n)
 		}

@@ -54,6 +54,7 @@ type Event struct {
 	Signal  string        `json:"signal,omitempty"`  // the signal that killed the last attempt
 	Error   string        `json:"error,omitempty"`   // the last attempt's error, or the reason for a worker's health
 	Again   task.Duration `json:"again,omitzero"`    // the delay before the retry
+	Awaits  string        `json:"awaits,omitempty"`  // the journal entry for which the attempt has suspended the task
 
 	// Health is a worker's new state: "healthy", "unhealthy", "suspect" or "quarantined". Error has the reason.
 	Health string `json:"health,omitempty"`
@@ -539,7 +540,7 @@ func (v *eventPoll) addEnds(t taskstore.Snapshot) {
 func eventOf(kind string, t taskstore.Snapshot, a taskstore.Attempt) Event {
 	return Event{
 		Event: kind, Task: t.ID, Name: t.Spec.Name, Queue: t.Spec.Queue, Worker: a.Worker, Attempts: a.Number,
-		Outcome: a.Outcome, Exit: a.Exit, Signal: a.Signal, Error: a.Error, Again: a.Again,
+		Outcome: a.Outcome, Exit: a.Exit, Signal: a.Signal, Error: a.Error, Again: a.Again, Awaits: a.Awaits,
 	}
 }
 

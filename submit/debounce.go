@@ -91,6 +91,7 @@ func revertToUnfinished(ctx context.Context, s *coordinator.Session, holders map
 
 // hasStarted reports whether any part of an unfinished task may have run before this call, and will not run
 // again. A task between two attempts keeps its children and steps, so it has started unless it is being replaced.
+// A suspended task has always started.
 func hasStarted(ctx context.Context, s *coordinator.Session, t Task, replacing bool) (bool, error) {
 	// Read the assignments before the results, so that a task that finishes in between is noticed.
 	assignments, err := taskstore.AllAssignments(ctx, s)
@@ -107,7 +108,7 @@ func hasStarted(ctx context.Context, s *coordinator.Session, t Task, replacing b
 	}
 	parts, err := loadTasks(ctx, s, ids, assignments, withLast)
 	return len(parts) < len(ids) || slices.ContainsFunc(parts, func(p Task) bool {
-		return p.State != StateWaiting && p.State != StateHeld || p.Elements != nil || p.Attempts > 0 && !replacing
+		return p.State != StateWaiting && p.State != StateHeld || p.Elements != nil || p.Attempts > 0 && !replacing || p.Last.Awaits != ""
 	}), err
 }
 

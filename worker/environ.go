@@ -79,6 +79,7 @@ func environ(base []string, a *attempt, dir string, deadline time.Time) []string
 		{step.JobVariable + "=", a.jobFile},
 		{"MW_NAME=", a.spec.Name},
 		{"MW_REPORT=", a.progressSocket},
+		{parent.StepVariable + "=", ""}, // A step may have exported its environment to this task.
 		{"MW_USER=", a.spec.Owner},
 	} {
 		if own.value != "" {

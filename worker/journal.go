@@ -49,7 +49,7 @@ func (a *attempt) recordJournal(cause error, r *task.Attempt) {
 		const warning = "a step's result contained the value of a secret, which was replaced with " + mask.Replacement
 		r.Warning = strings.TrimSuffix(warning+"; "+r.Warning, "; ")
 	}
-	if state.Halt == nil || r.Outcome != task.OutcomeDone && r.Outcome != task.OutcomeFailed {
+	if state.Halt == nil || r.Outcome == task.OutcomeCancelled || r.Outcome == task.OutcomeExpired {
 		return
 	}
 	if state.Halt.Record(r); cause != nil && r.Awaits == "" {

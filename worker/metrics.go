@@ -95,7 +95,7 @@ func (t *stats) observeEnd(s *task.Spec, r *task.Attempt, status task.Status) {
 	of := t.forSpec(s)
 	if status != "" {
 		of.ended[status]++
-	} else {
+	} else if r.Awaits == "" {
 		of.retried[r.Outcome]++
 	}
 	if !r.Started.IsZero() {

@@ -119,6 +119,8 @@ func (a *attempt) conclude(r task.Attempt) (task.Attempt, task.Status) {
 	}
 	if r.Deaths = a.assigned.Lost; r.Outcome == task.OutcomeLost {
 		r.Deaths++
+	} else if r.Awaits != "" {
+		r.Deaths = 0
 	}
 	if r.Declined { // even an at-most-once task runs again, because its command has not started
 		r.Charged = a.charged

@@ -46,6 +46,8 @@ func (p *planner) replace(c replacement) (over bool) {
 			b.reads.addUrgent(Question{Unit: c.old, Read: SpecFirst})
 		}
 	case managed != nil && managed.isDue && r.state == awaitingDeps: // the job shows whether the workflow has started
+	case b.suspended[c.old]: // the task has started
+		return true
 	default:
 		why := "replaced by " + string(c.by.ID())
 		p.add(Move{Kind: Replace, Unit: c.old, Attempt: int(r.attempts) + 1, Why: why})

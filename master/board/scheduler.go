@@ -51,6 +51,7 @@ type Board struct {
 
 	replacements []replacement // pending work for debounced tasks
 	hasMail      map[Unit]bool // see [Board.MessagesSent]
+	suspended    map[Unit]bool // the tasks whose last attempt has suspended them
 
 	planner planner // reused between rounds to avoid allocations
 }
@@ -88,7 +89,7 @@ func New(l Limits, now time.Time) *Board {
 	b.workers = newWorkerTable(c, &b.events, units, &b.classes)
 	b.workers.noPrefetch = l.MaxLost == 1
 	b.reads = readQueue{clock: c, units: units, classes: &b.classes, ready: &b.ready, workers: workers, backlog: new(backlog)}
-	b.hasMail = make(map[Unit]bool)
+	b.hasMail, b.suspended = make(map[Unit]bool), make(map[Unit]bool)
 	b.timers = timers{clock: c, units: units}
 	b.deps = dependencies{clock: c, units: units, successors: make(map[Unit]*successor), predecessors: make(map[Unit]*predecessor)}
 	b.directives = directives{units: units, awaiting: make(map[Unit][]controlRequest), holds: make(map[Unit]hold)}

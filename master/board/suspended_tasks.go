@@ -21,6 +21,16 @@ func (b *Board) MessagesSent(units []Unit) {
 	b.timers.compactDelays()
 }
 
+// Suspended returns the number of tasks that sleep or wait for a message.
+func (b *Board) Suspended() (n int) {
+	for u := range b.suspended {
+		if r := b.units.get(u); r != nil && r.state == delayed {
+			n++
+		}
+	}
+	return n
+}
+
 // delayUnlessMailed delays a task, or reads it again if its last read may have missed a message.
 func (b *Board) delayUnlessMailed(u Unit, r *record, a *Answer) {
 	b.timers.delay(u, r, a.NotBefore)

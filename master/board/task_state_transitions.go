@@ -185,6 +185,9 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 			r.deaths = uint16(active.Alone())
 		}
 	}
+	if delete(b.suspended, u); a.Suspended {
+		b.suspended[u] = true
+	}
 	b.directives.setHold(u, hold{held: a.Held, hasZnode: a.HoldSaid})
 	b.addDependencies(u, &a.Spec)
 	b.keys.taskRead(u, r, a.Spec.Needs)
@@ -343,6 +346,7 @@ func (b *Board) release(u Unit) {
 	b.keys.forget(u)
 	delete(b.recovery.diedOn, u)
 	delete(b.hasMail, u)
+	delete(b.suspended, u)
 	delete(b.workers.parents, u.Task)
 	delete(b.directives.holds, u)
 	b.arrayEnded(u)

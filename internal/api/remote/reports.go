@@ -144,6 +144,9 @@ func (w *Worker) conclude(ctx context.Context, j *job, record task.Attempt, took
 		charged = task.ParseAttempt(data).Charged
 	}
 	record.Worker, record.Deaths, record.Ended = w.instance, j.assigned.Lost, time.Now().UTC()
+	if record.Awaits != "" {
+		record.Deaths = 0
+	}
 	record.Started, record.Error = record.Ended.Add(-took), record.Error[:min(len(record.Error), finish.MaxErrorText)]
 	record.Allocation = j.assigned.Allocation(&j.spec, w.registration.Slots)
 	record, status := j.spec.Conclude(record, max(j.ordinal()-j.assigned.Declined, charged+1), charged, rand.Float64())

@@ -58,6 +58,11 @@ var samples = map[string]sample{
 	"getProgress":          {target: "running"},
 	"joinTask":             {target: "running", body: `{"key":"` + strings.Repeat("A", 43) + `"}`},
 	"signalTask":           {target: "running", body: `{"signal":"CONT"}`},
+	"getJournal":           {target: "new suspended"},
+	"wakeTask":             {target: "new suspended"},
+	"sendMessage":          {target: "new held", body: `{"topic":"a"}`},
+	"loadJournal":          {body: `{"job":"JOB"}`},
+	"writeEntry":           {body: `{"job":"JOB","kind":"step","name":"a","n":1}`},
 	"cancelTask":           {target: "new held"},
 	"holdTask":             {target: "new held"},
 	"releaseTask":          {target: "new held"},
@@ -127,6 +132,8 @@ func TestRoles(t *testing.T) {
 		switch kind {
 		case "new held":
 			return f.submit("alice", `{"handler":"echo","hold":true}`)
+		case "new suspended":
+			return f.suspendedTask(canary)
 		case "new failed":
 			return f.run("alice", `{"handler":"fail"}`)
 		case "new done":
@@ -157,6 +164,10 @@ func (f *fixture) tryRoute(op api.Operation, target func(string) task.ID) string
 	}
 	if strings.HasPrefix(op.Path, "/v1/remote-workers/") {
 		s.name = f.register(`{"name":"r","handlers":["remote"]}`).instance
+	}
+	if strings.Contains(s.body, "JOB") {
+		w, j := f.runningJob()
+		s.name, s.body = w.instance, strings.ReplaceAll(s.body, "JOB", j.ID)
 	}
 	if op.Name == api.RemoveNode.Name {
 		ctx := f.t.Context()

@@ -123,6 +123,17 @@ export interface EndedTask {
   "stderr"?: string | Record<string, any>;
 }
 
+export interface EntryRequest {
+  "error"?: string;
+  "failed"?: number;
+  "job": string;
+  "kind": string;
+  "n": number;
+  "name": string;
+  "seconds"?: number;
+  "value"?: any;
+}
+
 export interface EnvironmentKey {
   "public_key": string | null;
 }
@@ -130,6 +141,7 @@ export interface EnvironmentKey {
 export interface Event {
   "again"?: string | number;
   "attempts"?: number;
+  "awaits"?: string;
   "cause"?: string;
   "cursor": string;
   "error"?: string;
@@ -219,6 +231,7 @@ export interface Job {
   "owner"?: string;
   "payload"?: any;
   "queue": string;
+  "replay"?: boolean;
   "retries"?: number;
   "scheduled_at"?: string;
   "secrets"?: Record<string, string>;
@@ -248,6 +261,7 @@ export interface JobProgress {
 }
 
 export interface JobReport {
+  "awaits"?: string;
   "error"?: string;
   "id": string;
   "outcome": "done" | "failed" | "snoozed" | "timed_out" | "expired" | "cancelled" | "interrupted" | "returned";
@@ -262,6 +276,10 @@ export interface JobReport {
 export interface JobStop {
   "id": string;
   "reason": string;
+}
+
+export interface JournalRequest {
+  "job": string;
 }
 
 export interface Limits {
@@ -298,6 +316,12 @@ export interface Member {
 export interface MemberAfter {
   "if"?: "done" | "any" | "failed";
   "member": number;
+}
+
+export interface Message {
+  "key"?: string;
+  "topic": string;
+  "value"?: any;
 }
 
 export interface MissingOutputs {
@@ -359,7 +383,7 @@ export interface Pinned {
 
 export interface Problem {
   "causes"?: Array<string>;
-  "code": "already_retried" | "bad_range" | "collection_suspended" | "content_changed" | "elements_gone" | "files_conflict" | "files_incomplete" | "finished" | "forbidden" | "full" | "gone" | "has_dependents" | "hash_mismatch" | "host_not_allowed" | "internal" | "invalid" | "key_used" | "lease_expired" | "method_not_allowed" | "no_attempt" | "no_blob" | "no_delivery" | "no_elements" | "no_file" | "no_files" | "no_limit" | "no_progress" | "no_queue" | "no_records" | "no_route" | "no_schedule" | "no_secret" | "no_store" | "no_task" | "no_token" | "no_worker" | "not_a_workflow" | "not_an_array" | "not_finished" | "not_ready" | "not_retryable" | "not_running" | "not_started" | "over_budget" | "overloaded" | "partial_output" | "precondition_failed" | "rejected" | "signal_refused" | "started" | "still_running" | "store_denied" | "store_full" | "store_refused" | "store_unavailable" | "succeeded" | "token_exists" | "too_large" | "too_many" | "unauthenticated" | "unavailable" | "unconfirmed" | "unknown_outcome" | "unresolved" | "unsupported" | "worker_unreachable" | "would_skip";
+  "code": "already_retried" | "bad_range" | "collection_suspended" | "content_changed" | "elements_gone" | "files_conflict" | "files_incomplete" | "finished" | "forbidden" | "full" | "gone" | "has_dependents" | "hash_mismatch" | "host_not_allowed" | "internal" | "invalid" | "journal_refused" | "key_used" | "lease_expired" | "method_not_allowed" | "no_attempt" | "no_blob" | "no_delivery" | "no_elements" | "no_file" | "no_files" | "no_limit" | "no_progress" | "no_queue" | "no_records" | "no_route" | "no_schedule" | "no_secret" | "no_store" | "no_task" | "no_token" | "no_worker" | "not_a_workflow" | "not_an_array" | "not_finished" | "not_ready" | "not_retryable" | "not_running" | "not_started" | "not_suspended" | "over_budget" | "overloaded" | "partial_output" | "precondition_failed" | "rejected" | "signal_refused" | "stale_attempt" | "started" | "still_running" | "store_denied" | "store_full" | "store_refused" | "store_unavailable" | "succeeded" | "token_exists" | "too_large" | "too_many" | "unauthenticated" | "unavailable" | "unconfirmed" | "unknown_outcome" | "unresolved" | "unsupported" | "worker_unreachable" | "would_skip";
   "created"?: Array<OpsRef>;
   "detail": string;
   "full"?: SubmitFullError;
@@ -1030,6 +1054,45 @@ export interface DoctorFinding {
   "text": string;
 }
 
+export interface JournalEntry {
+  "at"?: string;
+  "blob"?: string;
+  "bytes"?: number;
+  "done": boolean;
+  "error"?: string;
+  "failed"?: number;
+  "kind": string;
+  "masked"?: boolean;
+  "n": number;
+  "name": string;
+  "timed_out"?: boolean;
+  "until"?: string;
+  "value"?: string | Record<string, any>;
+}
+
+export interface JournalListing {
+  "entries": Array<JournalEntry> | null;
+  "unread"?: number;
+}
+
+export interface JournalReply {
+  "at"?: string;
+  "awaits"?: string;
+  "blob"?: string;
+  "bytes"?: number;
+  "done": boolean;
+  "error"?: string;
+  "failed"?: number;
+  "kind": string;
+  "masked"?: boolean;
+  "n": number;
+  "name": string;
+  "retry_after"?: number;
+  "timed_out"?: boolean;
+  "until"?: string;
+  "value"?: string | Record<string, any>;
+}
+
 export interface OpsBackfill {
   "all"?: boolean;
   "dry_run"?: boolean;
@@ -1134,6 +1197,7 @@ export interface OpsElementOutput {
   "allocation"?: TaskAllocation;
   "artifacts"?: TaskArtifacts;
   "attempt": number;
+  "awaits"?: string;
   "charged"?: number;
   "cpu_ms"?: number;
   "deaths"?: number;
@@ -1335,6 +1399,7 @@ export interface OpsRun {
   "allocation"?: TaskAllocation;
   "artifacts"?: TaskArtifacts;
   "attempt": number;
+  "awaits"?: string;
   "charged"?: number;
   "cpu_ms"?: number;
   "deaths"?: number;
@@ -1628,7 +1693,7 @@ export interface SubmitFullError {
   "bytes"?: boolean;
   "limit": number;
   "name"?: string;
-  "scope": "cluster" | "queue" | "owner";
+  "scope": "cluster" | "queue" | "owner" | "keys" | "children";
   "waiting": number;
   "wanted": number;
 }
@@ -1685,6 +1750,7 @@ export interface TaskAttempt {
   "again"?: string | number;
   "allocation"?: TaskAllocation;
   "artifacts"?: TaskArtifacts;
+  "awaits"?: string;
   "charged"?: number;
   "cpu_ms"?: number;
   "deaths"?: number;
@@ -1826,6 +1892,7 @@ export interface TaskSpec {
   "image"?: string;
   "inputs"?: TaskInputs;
   "interpreter"?: string;
+  "journal"?: string;
   "key"?: string;
   "key_for"?: string | number;
   "labels"?: Record<string, string>;
@@ -1914,6 +1981,7 @@ export type Get<Path> =
   Path extends `tasks/${string}/elements` ? ElementPage :
   Path extends `tasks/${string}/progress` ? TaskProgress :
   Path extends `cluster/master` ? Master :
+  Path extends `tasks/${string}/journal` ? JournalListing :
   Path extends `tasks/${string}/outcome` ? Outcome :
   Path extends `tasks/${string}/retries` ? RetriesOutcome :
   Path extends `webhooks/hosts` ? WebhookHosts :

@@ -38,7 +38,7 @@ func Suspend(awaits string, delay time.Duration) *Halt {
 // Record sets the outcome of the attempt.
 func (h *Halt) Record(r *task.Attempt) {
 	r.Outcome, r.Exit, r.Signal, r.Error, r.Result = task.OutcomeFailed, 1, "", h.Reason, nil
-	r.Awaits, r.Again, r.Permanent = h.Awaits, task.Duration(h.Delay), h.Refused
+	r.Awaits, r.Again, r.Permanent, r.Declined = h.Awaits, task.Duration(h.Delay), h.Refused, false
 	if h.Awaits != "" {
 		r.Exit = task.ExitAgain
 	} else if h.Stale { // The report of a reassigned task is discarded.

@@ -126,6 +126,17 @@ EndedTask = TypedDict("EndedTask", {
     "stderr": NotRequired['str | dict[str, Any]'],
 })
 
+EntryRequest = TypedDict("EntryRequest", {
+    "error": NotRequired['str'],
+    "failed": NotRequired['int'],
+    "job": 'str',
+    "kind": 'str',
+    "n": 'int',
+    "name": 'str',
+    "seconds": NotRequired['float'],
+    "value": NotRequired['Any'],
+})
+
 EnvironmentKey = TypedDict("EnvironmentKey", {
     "public_key": 'str | None',
 })
@@ -133,6 +144,7 @@ EnvironmentKey = TypedDict("EnvironmentKey", {
 Event = TypedDict("Event", {
     "again": NotRequired['str | float'],
     "attempts": NotRequired['int'],
+    "awaits": NotRequired['str'],
     "cause": NotRequired['str'],
     "cursor": 'str',
     "error": NotRequired['str'],
@@ -222,6 +234,7 @@ Job = TypedDict("Job", {
     "owner": NotRequired['str'],
     "payload": NotRequired['Any'],
     "queue": 'str',
+    "replay": NotRequired['bool'],
     "retries": NotRequired['int'],
     "scheduled_at": NotRequired['str'],
     "secrets": NotRequired['dict[str, str]'],
@@ -251,6 +264,7 @@ JobProgress = TypedDict("JobProgress", {
 })
 
 JobReport = TypedDict("JobReport", {
+    "awaits": NotRequired['str'],
     "error": NotRequired['str'],
     "id": 'str',
     "outcome": 'Literal["done", "failed", "snoozed", "timed_out", "expired", "cancelled", "interrupted", "returned"]',
@@ -265,6 +279,10 @@ JobReport = TypedDict("JobReport", {
 JobStop = TypedDict("JobStop", {
     "id": 'str',
     "reason": 'str',
+})
+
+JournalRequest = TypedDict("JournalRequest", {
+    "job": 'str',
 })
 
 Limits = TypedDict("Limits", {
@@ -301,6 +319,12 @@ Member = TypedDict("Member", {
 MemberAfter = TypedDict("MemberAfter", {
     "if": NotRequired['Literal["done", "any", "failed"]'],
     "member": 'int',
+})
+
+Message = TypedDict("Message", {
+    "key": NotRequired['str'],
+    "topic": 'str',
+    "value": NotRequired['Any'],
 })
 
 MissingOutputs = TypedDict("MissingOutputs", {
@@ -362,7 +386,7 @@ Pinned = TypedDict("Pinned", {
 
 Problem = TypedDict("Problem", {
     "causes": NotRequired['list[str]'],
-    "code": 'Literal["already_retried", "bad_range", "collection_suspended", "content_changed", "elements_gone", "files_conflict", "files_incomplete", "finished", "forbidden", "full", "gone", "has_dependents", "hash_mismatch", "host_not_allowed", "internal", "invalid", "key_used", "lease_expired", "method_not_allowed", "no_attempt", "no_blob", "no_delivery", "no_elements", "no_file", "no_files", "no_limit", "no_progress", "no_queue", "no_records", "no_route", "no_schedule", "no_secret", "no_store", "no_task", "no_token", "no_worker", "not_a_workflow", "not_an_array", "not_finished", "not_ready", "not_retryable", "not_running", "not_started", "over_budget", "overloaded", "partial_output", "precondition_failed", "rejected", "signal_refused", "started", "still_running", "store_denied", "store_full", "store_refused", "store_unavailable", "succeeded", "token_exists", "too_large", "too_many", "unauthenticated", "unavailable", "unconfirmed", "unknown_outcome", "unresolved", "unsupported", "worker_unreachable", "would_skip"]',
+    "code": 'Literal["already_retried", "bad_range", "collection_suspended", "content_changed", "elements_gone", "files_conflict", "files_incomplete", "finished", "forbidden", "full", "gone", "has_dependents", "hash_mismatch", "host_not_allowed", "internal", "invalid", "journal_refused", "key_used", "lease_expired", "method_not_allowed", "no_attempt", "no_blob", "no_delivery", "no_elements", "no_file", "no_files", "no_limit", "no_progress", "no_queue", "no_records", "no_route", "no_schedule", "no_secret", "no_store", "no_task", "no_token", "no_worker", "not_a_workflow", "not_an_array", "not_finished", "not_ready", "not_retryable", "not_running", "not_started", "not_suspended", "over_budget", "overloaded", "partial_output", "precondition_failed", "rejected", "signal_refused", "stale_attempt", "started", "still_running", "store_denied", "store_full", "store_refused", "store_unavailable", "succeeded", "token_exists", "too_large", "too_many", "unauthenticated", "unavailable", "unconfirmed", "unknown_outcome", "unresolved", "unsupported", "worker_unreachable", "would_skip"]',
     "created": NotRequired['list[OpsRef]'],
     "detail": 'str',
     "full": NotRequired['SubmitFullError'],
@@ -1033,6 +1057,45 @@ DoctorFinding = TypedDict("DoctorFinding", {
     "text": 'str',
 })
 
+JournalEntry = TypedDict("JournalEntry", {
+    "at": NotRequired['str'],
+    "blob": NotRequired['str'],
+    "bytes": NotRequired['int'],
+    "done": 'bool',
+    "error": NotRequired['str'],
+    "failed": NotRequired['int'],
+    "kind": 'str',
+    "masked": NotRequired['bool'],
+    "n": 'int',
+    "name": 'str',
+    "timed_out": NotRequired['bool'],
+    "until": NotRequired['str'],
+    "value": NotRequired['str | dict[str, Any]'],
+})
+
+JournalListing = TypedDict("JournalListing", {
+    "entries": 'list[JournalEntry] | None',
+    "unread": NotRequired['int'],
+})
+
+JournalReply = TypedDict("JournalReply", {
+    "at": NotRequired['str'],
+    "awaits": NotRequired['str'],
+    "blob": NotRequired['str'],
+    "bytes": NotRequired['int'],
+    "done": 'bool',
+    "error": NotRequired['str'],
+    "failed": NotRequired['int'],
+    "kind": 'str',
+    "masked": NotRequired['bool'],
+    "n": 'int',
+    "name": 'str',
+    "retry_after": NotRequired['float'],
+    "timed_out": NotRequired['bool'],
+    "until": NotRequired['str'],
+    "value": NotRequired['str | dict[str, Any]'],
+})
+
 OpsBackfill = TypedDict("OpsBackfill", {
     "all": NotRequired['bool'],
     "dry_run": NotRequired['bool'],
@@ -1137,6 +1200,7 @@ OpsElementOutput = TypedDict("OpsElementOutput", {
     "allocation": NotRequired['TaskAllocation'],
     "artifacts": NotRequired['TaskArtifacts'],
     "attempt": 'int',
+    "awaits": NotRequired['str'],
     "charged": NotRequired['int'],
     "cpu_ms": NotRequired['int'],
     "deaths": NotRequired['int'],
@@ -1338,6 +1402,7 @@ OpsRun = TypedDict("OpsRun", {
     "allocation": NotRequired['TaskAllocation'],
     "artifacts": NotRequired['TaskArtifacts'],
     "attempt": 'int',
+    "awaits": NotRequired['str'],
     "charged": NotRequired['int'],
     "cpu_ms": NotRequired['int'],
     "deaths": NotRequired['int'],
@@ -1631,7 +1696,7 @@ SubmitFullError = TypedDict("SubmitFullError", {
     "bytes": NotRequired['bool'],
     "limit": 'int',
     "name": NotRequired['str'],
-    "scope": 'Literal["cluster", "queue", "owner"]',
+    "scope": 'Literal["cluster", "queue", "owner", "keys", "children"]',
     "waiting": 'int',
     "wanted": 'int',
 })
@@ -1688,6 +1753,7 @@ TaskAttempt = TypedDict("TaskAttempt", {
     "again": NotRequired['str | float'],
     "allocation": NotRequired['TaskAllocation'],
     "artifacts": NotRequired['TaskArtifacts'],
+    "awaits": NotRequired['str'],
     "charged": NotRequired['int'],
     "cpu_ms": NotRequired['int'],
     "deaths": NotRequired['int'],
@@ -1829,6 +1895,7 @@ TaskSpec = TypedDict("TaskSpec", {
     "image": NotRequired['str'],
     "inputs": NotRequired['TaskInputs'],
     "interpreter": NotRequired['str'],
+    "journal": NotRequired['str'],
     "key": NotRequired['str'],
     "key_for": NotRequired['str | float'],
     "labels": NotRequired['dict[str, str]'],

@@ -11,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/submit"
 	"github.com/urfave/cli/v2"
 )
@@ -176,7 +177,11 @@ func eventLine(e submit.Event) string {
 	case submit.EventAssigned:
 		add("to %s", e.Worker)
 	case submit.EventAttempt:
-		add("%d %s", e.Attempts, e.Outcome)
+		if e.Awaits != "" {
+			add("%d suspended, %s", e.Attempts, journal.WaitText(e.Awaits))
+		} else {
+			add("%d %s", e.Attempts, e.Outcome)
+		}
 	case submit.EventEnded:
 		what = string(e.Status)
 		if e.Attempts > 1 {
@@ -184,12 +189,13 @@ func eventLine(e submit.Event) string {
 		}
 	}
 	switch {
+	case e.Awaits != "":
 	case e.Signal != "":
 		add("by %s", e.Signal)
 	case e.Exit != 0:
 		add("exit code %d", e.Exit)
 	}
-	if e.Again > 0 {
+	if e.Again > 0 && e.Awaits == "" {
 		add("again in %s", console.FormatDuration(time.Duration(e.Again)))
 	}
 	if e.Name != "" {

@@ -36,7 +36,7 @@ The exit code is 0 even if there are warnings; "mw doctor" runs health checks.
 With an ID, shows the task's command and state, and the reason if it is blocked.
 For each attempt, it shows the worker, duration, outcome, CPU time and peak
 memory. The last attempt may still be running or waiting for a free slot. ID is
-42, task-0000000042 or key=K.
+42, task-0000000042 or key=K. For a durable function, it lists the journal.
 
 For a workflow, it lists the steps with their states and durations. ID/STEP, as
 in 42/load, names one step. Other commands accept this form too.

@@ -61,6 +61,8 @@ func entryText(e journal.Entry) string {
 		return "waiting until " + timestampText(e.Until)
 	case e.TimedOut:
 		return "timed out"
+	case e.Masked:
+		return "done; warning: the result contained the value of a secret, which was replaced"
 	case e.Blob != "":
 		return fmt.Sprintf("done: %d bytes in the blob store", e.Bytes)
 	case e.Bytes > 0:

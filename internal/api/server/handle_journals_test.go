@@ -1,0 +1,64 @@
+package server
+
+import (
+	"crypto/rand"
+	"strings"
+	"testing"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/task"
+)
+
+// runningJob submits a task, and fetches it with a new worker.
+func (f *fixture) runningJob() (remoteWorker, api.Job) {
+	handler := "h" + strings.ToLower(rand.Text())
+	w := f.register(`{"name":"r","handlers":["` + handler + `"],"ttl":"1h"}`)
+	f.submit("alice", `{"handler":"`+handler+`"}`)
+	return w, w.next()
+}
+
+func (w remoteWorker) entry(j api.Job, status int, want, fields string) {
+	w.t.Helper()
+	w.expect(status, want, "worker", w.route("entries"), `{"job":"`+j.ID+`","n":1,`+fields+`}`)
+}
+
+// suspendedTask returns a task that has stored a value and sleeps.
+func (f *fixture) suspendedTask(value string) task.ID {
+	w, j := f.runningJob()
+	w.entry(j, 200, `"done":true`, `"kind":"step","name":"a","value":"`+value+`"`)
+	w.entry(j, 200, `"awaits":"sleep:a#1","retry_after":3600`, `"kind":"sleep","name":"a","seconds":3600`)
+	w.report(j, `"outcome":"snoozed","awaits":"sleep:a#1","retry_after":3600`)
+	return j.Task
+}
+
+func TestRemoteJournal(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	w, first := f.runningJob()
+	messages := "POST /v1/tasks/" + first.Task.Short() + "/messages"
+	w.entry(first, 200, `"value":"one"`, `"kind":"step","name":"a","value":"one"`)
+	w.entry(first, 200, `"value":"one"`, `"kind":"step","name":"a","value":"two"`)
+	w.entry(first, 422, "invalid kind", `"kind":"nap","name":"a"`)
+	w.entry(first, 422, "100 years", `"kind":"sleep","name":"a","seconds":1e300`)
+	w.entry(first, 200, `"awaits":"receive:t#1"`, `"kind":"receive","name":"t"`)
+	f.expect(409, "not_suspended", "alice", "POST /v1/tasks/"+first.Task.Short()+"/wake", "")
+
+	// The message arrives between the receive and the report of the suspension.
+	f.expect(204, "", "alice", messages, `{"topic":"t","value":"yes","key":"k"}`)
+	f.expect(422, "another value", "alice", messages, `{"topic":"t","value":"no","key":"k"}`)
+	f.expect(400, "invalid awaits", "worker", w.route("reports"), reportOf(first, `"outcome":"done","awaits":"receive:t#1"`))
+	w.report(first, `"outcome":"snoozed","awaits":"receive:t#1","retry_after":"24h"`)
+
+	second := w.next()
+	if first.Replay || !second.Replay {
+		t.Errorf("replay is %t and then %t", first.Replay, second.Replay)
+	}
+	w.entry(first, 409, "stale_attempt", `"kind":"receive","name":"t"`)
+	f.expect(200, `"value":"one"`, "worker", w.route("journal"), `{"job":"`+second.ID+`"}`)
+	for range 2 {
+		w.entry(second, 200, `"value":"yes"`, `"kind":"receive","name":"t"`)
+	}
+	w.report(second, `"outcome":"done"`)
+	f.expect(204, "", "alice", messages, `{"topic":"t","value":"yes","key":"k"}`)
+	f.expect(409, "finished", "alice", messages, `{"topic":"t"}`)
+}

@@ -1,0 +1,154 @@
+package durable
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/syntax/mask"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/zkserver/wire"
+	"github.com/mwqueue/mw/zkserver/zktest"
+)
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+// noBlobs is a store that is missing, or unavailable if err is set.
+type noBlobs struct{ err error }
+
+func (b noBlobs) PutValue(context.Context, task.ID, []byte) (string, error) { return "", b.err }
+
+func (b noBlobs) GetValue(context.Context, string) ([]byte, error) { return nil, b.err }
+
+const testTask task.ID = "task-0000000000"
+
+type fixture struct {
+	*testing.T
+	s     *coordinator.Session
+	tally zktest.Tally
+}
+
+func withTask(t *testing.T, test func(*fixture)) {
+	synctest.Test(t, func(t *testing.T) {
+		f, server := &fixture{T: t}, zktest.NewServer(t, zktest.InMemory)
+		f.s = must(coordinator.Connect(t.Context(), coordinator.Config{Servers: []string{server.Addr()}, Dial: f.tally.Through(server.Dial)}))
+		defer f.s.Close()
+		must(0, f.s.EnsureTree(t.Context()))
+		f.create(task.Path(testTask), task.AssignmentsPath("w"))
+		test(f)
+	})
+}
+
+func (f *fixture) create(paths ...string) {
+	for _, path := range paths {
+		must(f.s.Create(f.Context(), path, nil, coordinator.Persistent))
+	}
+}
+
+// assign starts a new attempt on the same worker.
+func (f *fixture) assign() *Writer {
+	path := task.AssignmentPath("w", testTask)
+	isFirst := f.s.Delete(f.Context(), path, coordinator.AnyVersion) != nil
+	f.create(path)
+	stat, _, err := f.s.Exists(f.Context(), path)
+	a := Attempt{testTask, new(task.Spec), "w", must(stat, err).Czxid, mask.New([]string{"hunter2-hunter2"}), noBlobs{}}
+	return NewWriter(a, isFirst)
+}
+
+func (f *fixture) step(w *Writer, n int, value string, want error) journal.Reply {
+	f.Helper()
+	reply, err := w.Apply(f.Context(), f.s, journal.Request{Key: journal.Key{Kind: journal.Step, Name: "a", N: n}, Value: []byte(value)})
+	if !errors.Is(err, want) {
+		f.Errorf("step %d: %v, want %v", n, err, want)
+	}
+	return reply
+}
+
+func TestLaterAttemptOnTheSameWorkerFencesTheEarlier(t *testing.T) {
+	for steps := range 2 {
+		withTask(t, func(f *fixture) {
+			old := f.assign()
+			if steps > 0 {
+				f.step(old, 1, "", nil)
+			}
+			current := f.assign()
+			if entries := must(current.Load(f.Context(), f.s)); len(entries) != steps {
+				f.Errorf("loaded %v", entries)
+			}
+			f.step(old, 2, "old", journal.ErrStale)
+			f.step(current, 2, "new", nil)
+		})
+	}
+}
+
+func TestStepCostsOneRequest(t *testing.T) {
+	withTask(t, func(f *fixture) {
+		w := f.assign()
+		f.step(w, 1, "", nil)
+		f.tally.Counts() // resets the counts
+		for n := range 100 {
+			f.step(w, n+2, "x", nil)
+		}
+		if got := f.tally.Counts(); len(got) != 1 || got[wire.OpMulti] != 100 {
+			f.Errorf("requests: %v, want 100 multis", got)
+		}
+	})
+}
+
+func TestValuesAndLimits(t *testing.T) {
+	withTask(t, func(f *fixture) {
+		w, largest := f.assign(), strings.Repeat("\x01", task.MaxResult)
+		if r := f.step(w, 1, "is hunter2-hunter2", nil); !r.Masked || string(r.Value) != "is "+mask.Replacement {
+			f.Errorf("the secret is not masked: %+v", r)
+		}
+		f.step(w, 2, largest+"x", journal.ErrRefused)
+		w.Blobs = noBlobs{coordinator.ErrTryLater}
+		f.step(w, 2, largest+"x", coordinator.ErrTryLater)
+		f.step(w, 2, largest, nil)
+		for _, full := range []head{{Entries: journal.MaxEntries}, {Bytes: journal.MaxBytes}} {
+			must(f.s.Set(f.Context(), journal.Path(testTask), encode(full), coordinator.AnyVersion))
+			f.step(w, 3, "", journal.ErrRefused)
+			f.step(w, 1, "", nil)
+		}
+		for n := range journal.MaxUnread + 1 {
+			err := Send(f.Context(), f.s, w.Blobs, testTask, w.Spec, Message{Topic: "t", Key: fmt.Sprint(n)})
+			if (err == nil) != (n < journal.MaxUnread) {
+				f.Fatalf("message %d: %v", n, err)
+			}
+		}
+		if found := must(FindShortages(f.Context(), f.s)); len(found) != 2 {
+			f.Errorf("shortages: %v", found)
+		}
+	})
+}
+
+func TestSweepKeepsJournalWhileARetryExists(t *testing.T) {
+	withTask(t, func(f *fixture) {
+		f.step(f.assign(), 1, "", nil)
+		sweeper, link := Sweeper{Session: f.s, Term: must(f.s.Campaign(f.Context(), "master:1"))}, task.RetriesPath+"/"+string(testTask)
+		expect := func(want int) {
+			f.Helper()
+			must(sweeper.Sweep(f.Context()))
+			must(sweeper.Sweep(f.Context()))
+			if got := must(sweeper.Sweep(f.Context())); got != want {
+				f.Errorf("%d journals, want %d", got, want)
+			}
+		}
+		expect(1)
+		f.create(task.RetriesPath, link)
+		must(0, f.s.Delete(f.Context(), task.Path(testTask), coordinator.AnyVersion))
+		expect(1)
+		must(0, f.s.Delete(f.Context(), link, coordinator.AnyVersion))
+		expect(0)
+	})
+}

@@ -1,0 +1,46 @@
+package local_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/policy/parent"
+	"github.com/mwqueue/mw/internal/store/durable"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/worker"
+)
+
+// durableHandler stores a step, and succeeds only if it then receives exactly one message.
+func durableHandler(ctx context.Context, _ worker.Task) ([]byte, error) {
+	run := parent.From(ctx).(*parent.Attempt).Journal()
+	step, err := run.Begin(ctx, "charge")
+	if err == nil && !step.Done {
+		step, _ = run.Finish(ctx, step.Key, []byte("paid")) // The next call repeats the error.
+	}
+	first, _ := run.Await(ctx, journal.Receive, "approval", nil)
+	second, err := run.Await(ctx, journal.Receive, "approval", new(30.0))
+	if got := fmt.Sprintf("%s %s %t", step.Value, first.Value, second.TimedOut); got != "paid yes true" {
+		return nil, cmp.Or(err, errors.New(got))
+	}
+	return nil, nil
+}
+
+func runDurableFunction(ctx context.Context, d *scenario, c *submit.Client) error {
+	h, err := c.Submit(ctx, task.Spec{Key: "durable", Handler: "durable"})
+	if err != nil {
+		return err
+	}
+	time.Sleep(3 * time.Second) // lets the standby read the suspended task
+	q := ops.Direct{Client: c}
+	if err := q.Send(ctx, h.ID(), durable.Message{Topic: "approval", Key: "k", Value: []byte("yes")}); err != nil {
+		return err
+	}
+	return cmp.Or(expectStatus(ctx, h, task.StatusDone), ops.ControlOne(ctx, q, ops.Remove, h.ID()),
+		d.shell.AwaitGone(ctx, journal.Path(h.ID())), d.shell.AwaitGone(ctx, journal.SentPath+"/"+string(h.ID())))
+}
