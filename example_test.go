@@ -196,6 +196,19 @@ func ExampleKey() {
 	// true false
 }
 
+// The tasks of one account run in submit order. A failed debit blocks the account, but a failed receipt does not.
+func ExampleOrderKey() {
+	var debit = mw.Define[int, mw.None]("debit")
+	var receipt = mw.Define[int, mw.None]("receipt", mw.OrderContinue())
+	account := mw.OrderKey("account-7")
+	_, err := debit.Submit(ctx, client, 100, account)
+	if err == nil {
+		_, err = receipt.Submit(ctx, client, 100, account)
+	}
+	fmt.Println(err)
+	// Output: <nil>
+}
+
 // A debounced submit replaces the waiting task, so only the last arguments run.
 func ExampleDebounce() {
 	var reindex = mw.Define[string, mw.None]("reindex", mw.Debounce("reindex", time.Minute, time.Hour))

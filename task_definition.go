@@ -28,7 +28,9 @@ func Define[A, R any](name string, options ...Option) *Kind[A, R] {
 	err := k.apply(options)
 	k.spec.Handler, k.spec.Name = name, name
 	if err == nil {
-		err = k.spec.Validate()
+		defaults := k.spec
+		defaults.OrderContinue = false // The order key usually comes with each submit.
+		err = defaults.Validate()
 	}
 	if err != nil {
 		k.err = fmt.Errorf("mw: define %q: %w", name, err)
