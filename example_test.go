@@ -3,6 +3,7 @@ package mw_test
 import (
 	"bytes"
 	"context"
+	"database/sql"
 	"encoding/gob"
 	"errors"
 	"expvar"
@@ -878,4 +879,41 @@ func ExampleKeyFor() {
 	if err != nil {
 		log.Print(err)
 	}
+}
+
+func ExampleOutbox() {
+	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL")) // The program imports the driver.
+	if err != nil {
+		log.Fatal(err)
+	}
+	outbox, err := startOutbox(ctx, db, client)
+	if err == nil {
+		err = addUser(ctx, db, outbox, "Ada")
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func startOutbox(ctx context.Context, db *sql.DB, client *mw.Client) (*mw.Outbox, error) {
+	outbox, err := mw.OpenOutbox(ctx, db, mw.OutboxConfig{}) // creates the table mw_outbox
+	if err == nil {
+		go outbox.Relay(ctx, client)
+	}
+	return outbox, err
+}
+
+func addUser(ctx context.Context, db *sql.DB, outbox *mw.Outbox, name string) error {
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
+	if _, err := tx.ExecContext(ctx, "INSERT INTO users (name) VALUES ($1)", name); err != nil {
+		return err
+	}
+	if err := Greet.Enqueue(ctx, outbox, tx, Greeting{Name: name}); err != nil {
+		return err
+	}
+	return tx.Commit()
 }

@@ -16,7 +16,7 @@ const sharedByRoles = "internal/policy/lostfiles internal/policy/rerun internal/
 // follows the rules of PKG. Any package may import a utility under internal/; see [isUtility].
 var importRules = []struct{ packages, mayImport, reason string }{
 	// The library, the master, the worker and the client.
-	{".", "submit worker coordinator access task/... internal/policy/condition internal/store/attempts internal/policy/workflow internal/policy/retries internal/store/lookup internal/policy/parent internal/ops/children internal/ops internal/api internal/api/client internal/api/runner internal/security/auth", "the library is built on the client and the worker"},
+	{".", "submit worker coordinator access task/... internal/policy/condition internal/store/attempts internal/policy/workflow internal/policy/retries internal/store/lookup internal/policy/parent internal/ops/children internal/ops/relay internal/ops internal/api internal/api/client internal/api/runner internal/security/auth", "the library is built on the client and the worker"},
 	{"master/...", "master/... internal/policy/condition internal/policy/placement " + sharedByRoles, "roles import neither each other nor the server"},
 	{"submit/...", "submit/... internal/security/audit internal/policy/placement " + sharedByRoles, "roles import neither each other nor the server"},
 	{"worker/...", "worker/... internal/policy/placement internal/store/finish internal/launch/container internal/launch/step internal/store/endpoints " + sharedByRoles, "roles import neither each other nor the server"},

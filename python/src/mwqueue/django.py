@@ -16,6 +16,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, cast
+from urllib.parse import quote
 
 from django.apps import apps
 from django.conf import settings
@@ -50,7 +51,10 @@ _LABEL, _LABEL_THRESHOLD = "django-task", 1024
 
 
 class Backend(BaseTaskBackend):  # type: ignore[misc]
-    """Stores tasks in mw. OPTIONS can contain `url`, `token`, `ca_file`, and task options such as `retries`."""
+    """Stores tasks in mw. OPTIONS can contain `url`, `token`, `ca_file`, and task options such as `retries`.
+
+    The option `outbox` names a database whose current transaction each enqueue joins.
+    """
 
     supports_defer = True
     supports_async_task = True
@@ -59,8 +63,12 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
 
     def __init__(self, alias: str, params: Mapping[str, Any]) -> None:
         super().__init__(alias, params)
+        options = {k: v for k, v in self.options.items() if k not in _CONNECTION_OPTIONS}
+        self._outbox = options.pop("outbox", None)
         try:
-            self._fields = to_fields({k: v for k, v in self.options.items() if k not in _CONNECTION_OPTIONS})
+            self._fields = to_fields(options)
+            if self._outbox and self._outbox not in settings.DATABASES:
+                raise ValueError(f'outbox is {self._outbox!r}, must be a database alias such as "default"')
         except (TypeError, ValueError) as error:
             raise ImproperlyConfigured(f"TASKS[{alias!r}]['OPTIONS']: {error}") from None
 
@@ -77,9 +85,15 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
         handlers.setdefault(task.module_path, handler)
 
     def enqueue(self, task: Task, args: Sequence[Any], kwargs: Mapping[str, Any]) -> TaskResult:
-        """Store a task durably. It does not wait for the current database transaction."""
+        """Store a task durably. Without the option `outbox`, it ignores the current database transaction."""
         request = self._request(task, args, kwargs, timezone.now().astimezone().isoformat())
-        result = _new_result(task, self.client._submit(request, lambda *_: None).id, request["run"])
+        if self._outbox:
+            from .outbox._table import insert  # Its model needs the app "mwqueue.outbox".
+
+            result_id = insert(request, self._outbox, self.alias)
+        else:
+            result_id = self.client._submit(request, lambda *_: None).id
+        result = _new_result(task, result_id, request["run"])
         task_enqueued.send(type(self), task_result=result)
         return result
 
@@ -106,6 +120,8 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
 
     def get_result(self, result_id: str) -> TaskResult:
         """Return the current state of a task, from any process."""
+        if self._outbox and not str(result_id).removeprefix("task-").isdecimal():
+            return self._outbox_result(str(result_id))
         try:
             handle = self.client.attach(result_id)
             details = handle.status().details
@@ -126,6 +142,25 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
         _apply_attempts(result, cast("_wire.OpsDetails", details))
         if result.status == TaskResultStatus.SUCCESSFUL:
             _update(result, _return_value=handle.result())
+        return result
+
+    def _outbox_result(self, key: str) -> TaskResult:
+        from .outbox.models import Row
+
+        # The table comes first, because a relay deletes a row after it has created the task.
+        if row := Row.objects.using(self._outbox).filter(key=key, backend=self.alias).first():
+            request = json.loads(row.task)
+            task = _as_enqueued(import_string(request["handler"]), request["run"], request["queue"])
+            result = _new_result(task, key, request["run"])
+            if row.failed:
+                _update(result, status=TaskResultStatus.FAILED)
+                result.errors.append(TaskError(exception_class_path="mwqueue.Error", traceback=row.error))
+            return result
+        try:
+            result = self.get_result(self.client.request("GET", "/v1/keys?key=" + quote(key, safe=""))["id"])
+        except NotFound:
+            raise TaskResultDoesNotExist(key) from None
+        _update(result, id=key)
         return result
 
 

@@ -1,0 +1,245 @@
+package relay
+
+import (
+	"context"
+	"crypto/rand"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/task"
+)
+
+// Times are Unix milliseconds on the database's clock, which all relays share. SQLite's drivers need the
+// placeholders of a statement in ascending order.
+const (
+	createTable = `CREATE TABLE IF NOT EXISTS {table} (
+		id           {serial},
+		task         TEXT NOT NULL,
+		order_key    TEXT NOT NULL,
+		due_at       BIGINT NOT NULL,
+		claim        TEXT NOT NULL DEFAULT '',
+		sent_at      BIGINT,
+		prior_holder TEXT NOT NULL DEFAULT '',
+		failed       BOOLEAN NOT NULL DEFAULT FALSE,
+		error        TEXT NOT NULL DEFAULT '')`
+	createDueIndex   = `CREATE INDEX IF NOT EXISTS {table}_due ON {table} (due_at, id) WHERE NOT failed`
+	createOrderIndex = `CREATE INDEX IF NOT EXISTS {table}_order ON {table} (order_key, id)`
+	checkColumns     = `SELECT id, task, order_key, due_at, claim, sent_at, prior_holder, failed, error FROM {table} LIMIT 0`
+
+	insertRow = `INSERT INTO {table} (task, order_key, due_at) VALUES ($1, $2, {now})`
+	selectDue = `SELECT id FROM {table} AS r WHERE NOT failed AND due_at <= {now} AND (order_key = '' OR
+		id = (SELECT MIN(id) FROM {table} WHERE order_key = r.order_key))`
+	claimRows = `WITH due AS MATERIALIZED (` + selectDue + ` ORDER BY due_at, id LIMIT $1 {lock})
+		UPDATE {table} SET claim = $2, due_at = {now} + $3 WHERE id IN (SELECT id FROM due)
+		RETURNING id, task, order_key, {now} - sent_at, prior_holder`
+	markSent   = `UPDATE {table} SET sent_at = {now}, prior_holder = $1 WHERE id = $2 AND claim = $3`
+	deleteRow  = `DELETE FROM {table} WHERE id = $1`
+	releaseRow = `UPDATE {table} SET claim = '', due_at = {now} + $1, failed = $2, error = $3, order_key = $4,
+		sent_at = CASE WHEN $5 THEN NULL ELSE sent_at END WHERE id = $6 AND claim = $7`
+)
+
+var (
+	postgres = []string{
+		"{serial}", "BIGINT GENERATED ALWAYS AS IDENTITY PRIMARY KEY", "{lock}", "FOR UPDATE SKIP LOCKED",
+		"{now}", "CAST(EXTRACT(EPOCH FROM statement_timestamp()) * 1000 AS BIGINT)",
+	}
+	sqlite = []string{
+		"{serial}", "INTEGER PRIMARY KEY AUTOINCREMENT", "{lock}", "",
+		"{now}", "CAST((julianday('now') - 2440587.5) * 86400000 AS INTEGER)",
+	}
+)
+
+// keyPrefix starts the idempotency keys that the table generates.
+const keyPrefix = "mw-outbox-"
+
+// A Table is an outbox table. It is safe for concurrent use.
+type Table struct {
+	db      *sql.DB
+	dialect *strings.Replacer
+	keyFor  time.Duration
+}
+
+// Open creates the table if it does not exist. Generated idempotency keys get the lifetime keyFor.
+func Open(ctx context.Context, db *sql.DB, name string, keyFor time.Duration) (*Table, error) {
+	switch {
+	case db == nil:
+		return nil, errors.New("the database is nil")
+	case !regexp.MustCompile(`^[a-z_][a-z0-9_]{0,49}$`).MatchString(name):
+		return nil, fmt.Errorf("the table name is %q, want up to 50 lower-case letters, digits and underscores", name)
+	case keyFor < minKeyFor:
+		return nil, fmt.Errorf("KeyFor is %s, must be at least %s", keyFor, minKeyFor)
+	}
+	dialect, err := dialectOf(ctx, db)
+	if err != nil {
+		return nil, err
+	}
+	t := &Table{db, strings.NewReplacer(append([]string{"{table}", name}, dialect...)...), keyFor}
+	check := func() error { return t.execAll(ctx, checkColumns) }
+	// The first check needs no privilege to create tables. The second check covers a race with another process.
+	if check() != nil {
+		if err := t.execAll(ctx, createTable, checkColumns, createDueIndex, createOrderIndex); err != nil && check() != nil {
+			return nil, fmt.Errorf("create the table %s: %w", name, err)
+		}
+	}
+	return t, nil
+}
+
+func dialectOf(ctx context.Context, db *sql.DB) ([]string, error) {
+	var version string
+	err := db.QueryRowContext(ctx, "SELECT version()").Scan(&version)
+	switch {
+	case strings.HasPrefix(version, "PostgreSQL"):
+		return postgres, nil
+	case err == nil:
+		return nil, fmt.Errorf("the database has the version %q, want PostgreSQL or SQLite", version)
+	}
+	if other := db.QueryRowContext(ctx, "SELECT sqlite_version()").Scan(&version); other != nil {
+		return nil, fmt.Errorf("identify the database as PostgreSQL (%w) or SQLite (%w)", err, other)
+	}
+	return sqlite, nil
+}
+
+func (t *Table) execAll(ctx context.Context, statements ...string) error {
+	return inTransaction(ctx, t.db, statements, func(tx *sql.Tx, statement string) error {
+		_, err := tx.ExecContext(ctx, t.dialect.Replace(statement))
+		return err
+	})
+}
+
+// inTransaction calls the write function for each item, and commits if all calls succeed.
+func inTransaction[T any](ctx context.Context, db *sql.DB, items []T, write func(*sql.Tx, T) error) error {
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
+	for _, item := range items {
+		if err := write(tx, item); err != nil {
+			return err
+		}
+	}
+	return tx.Commit()
+}
+
+// Insert adds a task to the table within the caller's transaction.
+func (t *Table) Insert(ctx context.Context, tx *sql.Tx, spec task.Spec) error {
+	var orderKey string
+	switch {
+	case spec.OrderKey != "":
+		orderKey = "order:" + spec.OrderKey
+	case spec.Key != "": // the first of these rows wins the key, or with debouncing the last
+		orderKey = fmt.Sprintf("key:%.200s", spec.Key)
+	}
+	if spec.Key == "" {
+		if spec.Key = keyPrefix + rand.Text(); spec.Unique {
+			return errors.New("the unique key is empty")
+		}
+		spec.KeyFor = max(spec.KeyFor, task.Duration(t.keyFor))
+	}
+	if !task.HasKeyNode(spec.Key) {
+		return fmt.Errorf("the key %s is a bare UUID, which a relay cannot look up; add a prefix", spec.Key)
+	}
+	if err := spec.Validate(); err != nil {
+		return err
+	}
+	_, err := tx.ExecContext(ctx, t.dialect.Replace(insertRow), string(spec.Encode()), orderKey)
+	return err
+}
+
+// A row is a claimed row, and the outcome of its delivery.
+type row struct {
+	id       int64
+	claim    string
+	spec     task.Spec
+	orderKey string
+
+	wasSent     bool          // an earlier submit may have taken effect
+	age         time.Duration // the time since that submit began
+	priorHolder task.ID       // the task that had the key before that submit
+
+	verdict verdict
+	err     error // nil unless the row stays in the table
+	failed  bool  // the error is final
+	refused bool  // the submit had no effect
+}
+
+func (r *row) hasOwnKey() bool { return !strings.HasPrefix(r.spec.Key, keyPrefix) }
+
+// claim leases the next rows. Only the oldest row of each order key is due.
+func (t *Table) claim(ctx context.Context) (claimed []*row, err error) {
+	var anyDue bool // an idle relay must not take SQLite's write lock
+	if err := t.db.QueryRowContext(ctx, t.dialect.Replace("SELECT EXISTS ("+selectDue+")")).Scan(&anyDue); !anyDue {
+		return nil, err
+	}
+	claim := rand.Text()
+	rows, err := t.db.QueryContext(ctx, t.dialect.Replace(claimRows), batchRows, claim, lease.Milliseconds())
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		r := &row{claim: claim}
+		var text string
+		var age sql.NullInt64
+		if err := rows.Scan(&r.id, &text, &r.orderKey, &age, &r.priorHolder); err != nil {
+			return nil, err
+		}
+		r.wasSent, r.age = age.Valid, time.Duration(age.Int64)*time.Millisecond
+		r.spec, r.err = parseSpec(text)
+		r.failed = r.err != nil
+		claimed = append(claimed, r)
+	}
+	return claimed, rows.Err()
+}
+
+// parseSpec is stricter than [task.ParseSpec], which would run damaged JSON as a command and drop newer options.
+func parseSpec(text string) (spec task.Spec, err error) {
+	decoder := json.NewDecoder(strings.NewReader(text))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&spec); err != nil {
+		return spec, fmt.Errorf("the row is damaged or needs a newer relay: %w", err)
+	}
+	if spec.Key == "" {
+		return spec, errors.New("the row has no idempotency key")
+	}
+	return spec, spec.Validate()
+}
+
+// markSent records that the rows are about to be submitted. It fails if another relay has claimed any of them.
+func (t *Table) markSent(ctx context.Context, rows []*row) error {
+	return inTransaction(ctx, t.db, rows, func(tx *sql.Tx, r *row) error {
+		if r.verdict == confirm { // the time of the earlier submit still applies
+			return nil
+		}
+		result, err := tx.ExecContext(ctx, t.dialect.Replace(markSent), string(r.priorHolder), r.id, r.claim)
+		if err != nil {
+			return err
+		}
+		if n, err := result.RowsAffected(); n > 0 || err != nil {
+			return err
+		}
+		return errClaimExpired
+	})
+}
+
+// settle deletes the delivered rows, and releases the other rows with their errors.
+func (t *Table) settle(ctx context.Context, rows []*row) error {
+	return inTransaction(ctx, t.db, rows, func(tx *sql.Tx, r *row) error {
+		if r.err == nil {
+			_, err := tx.ExecContext(ctx, t.dialect.Replace(deleteRow), r.id)
+			return err
+		}
+		if r.failed && (r.spec.OrderContinue || strings.HasPrefix(r.orderKey, "key:")) {
+			r.orderKey = ""
+		}
+		text := strings.ToValidUTF8(strings.ReplaceAll(r.err.Error(), "\x00", ""), "?")
+		_, err := tx.ExecContext(ctx, t.dialect.Replace(releaseRow),
+			retryDelay.Milliseconds(), r.failed, text, r.orderKey, r.refused, r.id, r.claim)
+		return err
+	})
+}

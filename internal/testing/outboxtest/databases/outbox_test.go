@@ -1,0 +1,249 @@
+package databases
+
+import (
+	"context"
+	"crypto/rand"
+	"database/sql"
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	_ "github.com/lib/pq"
+	_ "modernc.org/sqlite"
+
+	"github.com/mwqueue/mw"
+	"github.com/mwqueue/mw/mwtest"
+	"github.com/mwqueue/mw/task"
+)
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+// With the arguments "relay DRIVER SOURCE URL TOKEN", the test binary is a relay.
+func TestMain(m *testing.M) {
+	if a, ctx := os.Args, context.Background(); len(a) == 6 && a[1] == "relay" {
+		outbox := must(mw.OpenOutbox(ctx, must(sql.Open(a[2], a[3])), mw.OutboxConfig{}))
+		outbox.Relay(ctx, must(mw.Open(mw.ClientConfig{URL: a[4], Token: a[5]})))
+	}
+	m.Run()
+}
+
+func await(t *testing.T, what string, condition func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(2 * time.Minute); !condition(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("timed out waiting for %s", what)
+		}
+	}
+}
+
+type login struct{ URL, Token, servers string }
+
+func startCluster(t *testing.T) (l login) {
+	dir, address := t.TempDir(), must(mwtest.HoldAddress())
+	defer address.Release()
+	l.servers = address.String()
+	dev := exec.Command(os.Getenv("MW_BINARY"), "dev", "--workers=1", "--listen="+l.servers, "--api-listen=127.0.0.1:0")
+	dev.Env = append(os.Environ(), "MW_DATA="+dir, "XDG_CONFIG_HOME="+dir, "MW_SESSION_TIMEOUT=40s")
+	must(0, dev.Start())
+	t.Cleanup(func() {
+		_ = dev.Process.Signal(os.Interrupt)
+		_ = dev.Wait()
+	})
+	await(t, "mw dev", func() bool {
+		data, err := os.ReadFile(filepath.Join(dir, "dev-login.json"))
+		return err == nil && json.Unmarshal(data, &l) == nil
+	})
+	return l
+}
+
+type fixture struct {
+	*testing.T
+	login
+	driver, source string
+	db             *sql.DB
+	outbox         *mw.Outbox
+	client         *mw.Client
+	kind           *mw.Kind[int, mw.None]
+}
+
+func TestOutbox(t *testing.T) {
+	l := startCluster(t)
+	client := must(mw.Open(mw.ClientConfig{URL: l.URL, Token: l.Token}))
+	defer client.Close()
+	for driver, source := range map[string]string{
+		"postgres": "user=mw dbname=postgres sslmode=disable host=" + os.Getenv("OUTBOX_POSTGRES"),
+		"sqlite":   filepath.Join(t.TempDir(), "db") + "?_pragma=busy_timeout(60000)&_pragma=journal_mode(wal)&_pragma=synchronous(off)",
+	} {
+		db := must(sql.Open(driver, source))
+		defer db.Close()
+		cases := map[string]func(fixture){
+			"killed relays": tasksEqualCommittedRows, "late relay": lateRelayDoesNotDuplicate, "poison": poisonBlocksOnlyItsOrderKey,
+			"poison without a token": func(f fixture) {
+				f.client = must(mw.Open(mw.ClientConfig{Servers: l.servers, Access: "none"}))
+				f.Cleanup(func() { _ = f.client.Close() })
+				poisonBlocksOnlyItsOrderKey(f)
+			},
+		}
+		if driver == "postgres" {
+			cases["slow transaction"] = slowTransactionIsNotSkipped
+		}
+		for name, test := range cases {
+			t.Run(driver+" "+name, func(t *testing.T) {
+				must(db.Exec("DROP TABLE IF EXISTS mw_outbox"))
+				outbox := must(mw.OpenOutbox(t.Context(), db, mw.OutboxConfig{}))
+				test(fixture{t, l, driver, source, db, outbox, client, mw.Define[int, mw.None](strings.ToLower(rand.Text()))})
+			})
+		}
+	}
+}
+
+func (f fixture) enqueue(n int, options ...mw.Option) *sql.Tx {
+	tx := must(f.db.Begin())
+	return must(tx, f.kind.Enqueue(f.Context(), f.outbox, tx, n, options...))
+}
+
+func (f fixture) commit(n int, options ...mw.Option) { must(0, f.enqueue(n, options...).Commit()) }
+
+func ordered(key string, continues bool) mw.Option {
+	return mw.Spec(func(s *task.Spec) { s.OrderKey, s.OrderContinue = key, continues })
+}
+
+func (f fixture) startRelays() {
+	var wg sync.WaitGroup
+	f.Cleanup(wg.Wait)
+	for range 3 {
+		wg.Go(func() { f.outbox.Relay(f.Context(), f.client) })
+	}
+}
+
+// killRelay kills a relay process after the cluster has stored a task, and before the relay gets the response.
+func (f fixture) killRelay() {
+	ctx, kill := context.WithTimeout(f.Context(), 2*time.Minute)
+	defer kill()
+	proxy, dead := httputil.NewSingleHostReverseProxy(must(url.Parse(f.URL))), make(chan struct{})
+	proxy.ModifyResponse = func(r *http.Response) error {
+		if r.StatusCode == http.StatusCreated {
+			kill()
+			<-dead
+		}
+		return nil
+	}
+	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
+	server := httptest.NewServer(proxy)
+	defer server.Close()
+	out, _ := exec.CommandContext(ctx, os.Args[0], "relay", f.driver, f.source, server.URL, f.Token).CombinedOutput()
+	if close(dead); ctx.Err() != context.Canceled {
+		f.Fatalf("the relay submitted nothing:\n%s", out)
+	}
+	must(f.db.Exec("UPDATE mw_outbox SET due_at = 0 WHERE claim <> ''")) // skips the lease
+}
+
+func (f fixture) awaitRows(where string, want int) {
+	f.Helper()
+	await(f.T, "the rows where "+where, func() bool {
+		var n int
+		must(0, f.db.QueryRow("SELECT COUNT(*) FROM mw_outbox WHERE "+where).Scan(&n))
+		return n == want
+	})
+}
+
+// expect checks the arguments of all tasks, and returns them in submit order.
+func (f fixture) expect(want ...int) (got []int) {
+	f.Helper()
+	for t, err := range f.kind.Tasks(f.Context(), f.client) {
+		got = append(got, must(must(t, err).Args(f.Context())))
+	}
+	if slices.Reverse(got); !slices.Equal(slices.Sorted(slices.Values(got)), want) {
+		f.Fatalf("the tasks are %v, want %v", got, want)
+	}
+	return got
+}
+
+func tasksEqualCommittedRows(f fixture) {
+	var committed []int
+	for n := range 300 {
+		switch {
+		case n%3 == 0:
+			must(0, f.enqueue(n).Rollback())
+			continue
+		case n%10 == 0:
+			f.commit(n, ordered(f.kind.Name(), false))
+		default:
+			f.commit(n)
+		}
+		if committed = append(committed, n); n == 50 || n == 100 || n == 200 {
+			f.killRelay()
+		}
+		if n == 200 {
+			f.startRelays()
+		}
+	}
+	f.awaitRows("TRUE", 0)
+	if got := slices.DeleteFunc(f.expect(committed...), func(n int) bool { return n%10 != 0 }); !slices.IsSorted(got) {
+		f.Errorf("the tasks with an order key were submitted as %v", got)
+	}
+}
+
+func lateRelayDoesNotDuplicate(f fixture) {
+	f.commit(1, mw.Unique(f.kind.Name()))
+	f.killRelay()
+	for t, err := range f.kind.Tasks(f.Context(), f.client) {
+		must(0, must(t, err).Cancel(f.Context())) // frees the key
+	}
+	f.commit(2)
+	must(f.db.Exec("UPDATE mw_outbox SET sent_at = 1"))
+	f.startRelays()
+	f.awaitRows("NOT failed", 0)
+	f.awaitRows("error LIKE 'in doubt%'", 1)
+	f.expect(1)
+	must(f.db.Exec("UPDATE mw_outbox SET failed = FALSE, sent_at = NULL, due_at = 0"))
+	f.awaitRows("TRUE", 0)
+	f.expect(1, 2)
+}
+
+func poisonBlocksOnlyItsOrderKey(f fixture) {
+	f.commit(-1)
+	must(f.db.Exec("UPDATE mw_outbox SET task = 'true'"))
+	key := mw.Key(f.kind.Name())
+	options := []mw.Option{key, mw.Priority(7), mw.Queue("mail"), mw.At(time.Now().Add(time.Hour)), mw.Retry(2, mw.Backoff{})}
+	must(f.kind.Submit(f.Context(), f.client, 0, options...))
+	f.commit(-1, key)
+	f.commit(0, options...) // joins the task only if all options survive the table
+	f.commit(-1, key, ordered(f.kind.Name()+"a", false))
+	f.commit(1, ordered(f.kind.Name()+"a", false))
+	f.commit(-1, key, ordered(f.kind.Name()+"b", true))
+	f.commit(2, ordered(f.kind.Name()+"b", true))
+	f.startRelays()
+	f.awaitRows("NOT failed", 1)
+	f.awaitRows("failed AND error <> ''", 4)
+	f.expect(0, 2)
+	must(f.db.Exec("DELETE FROM mw_outbox WHERE failed"))
+	f.awaitRows("TRUE", 0)
+	f.expect(0, 1, 2)
+}
+
+func slowTransactionIsNotSkipped(f fixture) {
+	slow := f.enqueue(1)
+	f.commit(2)
+	f.startRelays()
+	f.awaitRows("TRUE", 0)
+	f.expect(2)
+	must(0, slow.Commit())
+	f.awaitRows("TRUE", 0)
+	f.expect(1, 2)
+}

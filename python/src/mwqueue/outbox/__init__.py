@@ -1,0 +1,33 @@
+"""A Django app that creates a task exactly if a database transaction commits. See docs/guides/outbox.md.
+
+Add "mwqueue.outbox" to INSTALLED_APPS, and run `python manage.py mw_relay`.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from .._task import Call
+
+__all__ = ["enqueue", "flush"]
+
+# Django imports this module before it can load models, so the functions import them.
+
+
+def enqueue(call: Call[Any], /, *, using: str = "default") -> str:
+    """Add a call to the current transaction of the database `using`, and return the task's idempotency key."""
+    from ._table import insert
+
+    if not isinstance(call, Call):
+        raise TypeError(f"enqueue needs a call such as function.prepare(...), not {call!r}")
+    return insert(call._request, using)
+
+
+def flush(*, using: str = "default") -> None:
+    """Submit the rows that are due, for tests. Raises `mwqueue.Error` if any of them stays in the table."""
+    from .._errors import Error
+    from ._relay import relay_batch
+
+    while rows := relay_batch(using):
+        if errors := [f"outbox row {row.id}: {row.error}" for row in rows if row.error]:
+            raise Error("; ".join(errors))

@@ -1,0 +1,170 @@
+"""The outbox's tests. They need their own process, because they configure Django; see test_outbox.py."""
+
+import contextlib
+import os
+import subprocess
+import sys
+from datetime import timedelta
+
+import django
+import pytest
+from django.apps import apps
+from django.core.management import call_command
+from django.db import transaction
+from django.db.models.functions import Now
+from support import PATIENCE, REPOSITORY, code_blocks, eventually
+
+import mwqueue as mw
+from mwqueue import outbox
+
+SETTINGS = """
+import os
+INSTALLED_APPS = ["django.contrib.contenttypes", "django.contrib.auth", "mwqueue.outbox"]
+TASKS = {"default": {"BACKEND": "mwqueue.django.Backend", "OPTIONS": {"outbox": "default"}}}
+DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": __file__ + ".db", "OPTIONS": {"timeout": 60}}}
+DATABASES["default"]["OPTIONS"]["init_command"] = "PRAGMA synchronous=OFF"
+if host := os.environ.get("OUTBOX_POSTGRES"):
+    DATABASES["default"] = {"ENGINE": "django.db.backends.postgresql", "HOST": host, "NAME": "postgres", "USER": "mw"}
+"""
+
+# A relay that kills itself before or after its first submit.
+DYING_RELAY = """
+import django, os, sys
+django.setup()
+from mwqueue.outbox import _relay
+store = _relay._Sender._store
+def die(*arguments):
+    if sys.argv[1] == "after":
+        store(*arguments)
+    os.kill(os.getpid(), 9)
+_relay._Sender._store = die
+_relay.run("default", lambda: False)
+"""
+
+
+@mw.task
+def note(n):
+    pass
+
+
+def plain(n):
+    pass
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("site")
+    (directory / "outbox_settings.py").write_text(SETTINGS)
+    sys.path.append(str(directory))
+    os.environ.update(DJANGO_SETTINGS_MODULE="outbox_settings", PYTHONPATH=f"{directory}:{REPOSITORY}/python/src")
+    django.setup()
+    call_command("migrate")
+    call_command("makemigrations", check=True)
+
+
+@pytest.fixture
+def rows(site, mw_client):
+    manager = apps.get_model("mwqueue_outbox.Row").objects
+    manager.all().delete()
+    return manager
+
+
+def submitted(queue):
+    """Return the specs of a queue's tasks, oldest first."""
+    tasks = mw.default_client().request("GET", f"/v1/tasks?queue={queue}&limit=1000")["tasks"] or []
+    return [task["spec"] for task in sorted(tasks, key=lambda task: task["id"])]
+
+
+def numbers(queue):
+    return [spec["payload"]["n"] for spec in submitted(queue)]
+
+
+def kill_relay(when, rows):
+    assert subprocess.run([sys.executable, "-c", DYING_RELAY, when], timeout=PATIENCE).returncode == -9
+    rows.exclude(claim="").update(due_at=Now())  # skips the lease
+
+
+def test_tasks_equal_committed_rows(rows, queue):
+    def enqueue(some):
+        for n in some:
+            with contextlib.suppress(ZeroDivisionError), transaction.atomic():
+                outbox.enqueue(note.options(queue=queue, priority=7, order_key=None if n % 10 else queue).prepare(n))
+                1 / (n % 3)
+
+    enqueue(range(200))
+    for when in "after", "before":
+        kill_relay(when, rows)
+    relays = [subprocess.Popen([sys.executable, "-m", "django", "mw_relay"]) for _ in range(2)]
+    try:
+        eventually(lambda: rows.count() < 100)
+        enqueue(range(200, 300))
+        eventually(lambda: not rows.exists())
+    finally:
+        for relay in relays:
+            relay.terminate()
+            relay.wait(PATIENCE)
+    committed = [n for n in range(300) if n % 3]
+    assert sorted(numbers(queue)) == committed
+    assert [n for n in numbers(queue) if n % 10 == 0] == [n for n in committed if n % 10 == 0]
+    assert {spec["priority"] for spec in submitted(queue)} == {7}
+
+
+def test_late_relay_does_not_duplicate(rows, queue, mw_client):
+    outbox.enqueue(note.options(queue=queue, unique=queue).prepare(1))
+    kill_relay("after", rows)
+    mw_client.attach(mw_client.request("GET", f"/v1/keys?key={queue}")["id"]).cancel()  # frees the key
+    outbox.enqueue(note.options(queue=queue).prepare(2))
+    rows.update(sent_at=Now() - timedelta(days=1))
+    with pytest.raises(mw.Error, match="in doubt"):
+        outbox.flush()
+    assert numbers(queue) == [1] and rows.get().failed
+    rows.update(failed=False, sent_at=None, due_at=Now())
+    outbox.flush()
+    assert numbers(queue) == [1, 2]
+
+
+def test_poison_row_blocks_only_its_order_key(rows, queue):
+    good, bad = note.options(queue=queue), note.options(queue="no spaces")
+    rows.filter(key=outbox.enqueue(good.prepare(0))).update(task="[")
+    for n, options in enumerate([{}, {"order_key": "a"}, {"order_key": "b", "order_continue": True}]):
+        outbox.enqueue(bad.options(**options).prepare(n))
+        outbox.enqueue(good.options(**options).prepare(n))
+    with pytest.raises(mw.Error, match=r"damaged.*no spaces"):
+        outbox.flush()
+    outbox.flush()
+    assert numbers(queue) == [0, 2] and rows.filter(failed=True).count() == 4
+    rows.filter(failed=True).delete()
+    outbox.flush()
+    assert numbers(queue) == [0, 2, 1]
+
+
+def test_rejected_token_only_postpones(rows, mw_dev):
+    outbox.enqueue(note.prepare(1))
+    mw.set_default_client(mw.Client(mw_dev.url, "expired"))
+    with pytest.raises(mw.Error):
+        outbox.flush()
+    assert rows.get(failed=False, sent_at=None).error
+
+
+def test_guide(rows, queue):
+    (block,) = code_blocks("docs/guides/outbox.md")
+    exec(block, {"User": apps.get_model("auth.User"), "greet": note.options(queue=queue)})
+    outbox.flush()
+    assert numbers(queue) == ["ada"]
+
+
+@pytest.mark.skipif(django.VERSION < (6, 0), reason="needs django.tasks")
+def test_backend_of_django_tasks(rows, monkeypatch):
+    from django.tasks import exceptions, task
+
+    monkeypatch.setitem(globals(), "plain", task(plain))
+    with transaction.atomic():
+        lost = plain.enqueue(1)
+        transaction.set_rollback(True)
+    with pytest.raises(exceptions.TaskResultDoesNotExist):
+        lost.refresh()
+    result = plain.enqueue(2)
+    for count in 1, 0:
+        found = plain.get_result(result.id)
+        assert (found.id, found.status, found.args, rows.count()) == (result.id, "READY", [2], count)
+        outbox.flush()
