@@ -184,3 +184,15 @@ def misuse(case):
         "duration": lambda: mw.sleep("pause", "a month"),
         "sleep": lambda: mw.sleep("pause", 1),
     }[case]()
+
+
+@mw.task
+def ignore_refusal(path: Path, case):
+    def charge():
+        note(path, case)
+        return mw.sleep("inner", 1) if case == "nested" else object()
+
+    for _ in range(3):
+        with contextlib.suppress(Exception):
+            return mw.sleep("pause", 1) if case == "sleep" else mw.step("charge", charge)
+    return "done"

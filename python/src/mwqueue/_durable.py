@@ -46,7 +46,7 @@ def step(name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwar
             if inspect.iscoroutine(value := function(*args, **kwargs)):
                 value.close()
                 raise TypeError(f"the step {name!r} returned a coroutine; use await mwqueue.astep(...)")
-            reply = block_on(journal.record(key, {**fields, "value": encode_step(name, value, hint)}))
+            reply = block_on(journal.record(key, {**fields, "value": encode_step(journal, name, value, hint)}))
     return cast(T, decode_step(_accept(journal, reply), hint))
 
 
@@ -60,7 +60,8 @@ async def astep(name: str, function: Callable[P, Awaitable[T]], /, *args: P.args
         with _running(journal, key) as fields:
             value: Any = function(*args, **kwargs)
             value = await value if inspect.isawaitable(value) else value
-            reply = await asyncio.wrap_future(journal.record(key, {**fields, "value": encode_step(name, value, hint)}))
+            encoded = encode_step(journal, name, value, hint)
+            reply = await asyncio.wrap_future(journal.record(key, {**fields, "value": encoded}))
     return cast(T, decode_step(_accept(journal, reply), hint))
 
 

@@ -63,7 +63,8 @@ class Journal:
         self._lock = threading.RLock()
         self._calls = Counter[object]()
         self._loading: Future[Document] | None = None
-        self._is_loaded = not job.get("replay")
+        self._is_loaded = not job.get("replay") and job["attempt"] == 1  # A 1.1.0 master does not set replay.
+        self._refusal: Permanent | None = None
         self._running_steps: set[Future[Document]] = set()
         self._failures: dict[Key, Document] = {}  # the fields for the entry that follows a failed call
         self.entries: dict[Key, Document] = {}
@@ -75,9 +76,9 @@ class Journal:
         """Validate and count a call."""
         check_name(name)
         if outer := running_step.get():
-            raise Permanent(f"cannot call {kind}({name!r}) inside the step {outer.name!r}; call it from the task")
+            raise self.refuse(f"cannot call {kind}({name!r}) inside the step {outer.name!r}; call it from the task")
         if "index" in self._job:
-            raise Permanent(f"the elements of a job array cannot call {kind}; submit separate tasks with submit_all")
+            raise self.refuse(f"the elements of a job array cannot call {kind}; submit separate tasks with submit_all")
         with self._lock:
             self._calls[kind, name] += 1
             return Key(kind, name, self._calls[kind, name])
@@ -119,7 +120,7 @@ class Journal:
     def accept(self, reply: Document) -> Document:
         """Return a reply, or raise its error. An entry that is not done suspends the attempt."""
         if "refused" in reply:
-            raise Permanent(reply["refused"])
+            raise self.refuse(reply["refused"])
         if "stale" in reply:
             self.report = self.report or {"outcome": "interrupted"}
             raise Stopped
@@ -128,10 +129,17 @@ class Journal:
             self.report = {"outcome": "snoozed", "awaits": reply["awaits"], "retry_after": delay}
         return reply
 
+    def refuse(self, reason: str) -> Permanent:
+        """Return an error that fails the task even if it is caught, so that no retry loop repeats a step's effect."""
+        self._refusal = self._refusal or Permanent(reason)
+        return self._refusal
+
     def raise_if_ended(self) -> None:
-        """Raise the exception that ends a suspended or stale attempt."""
+        """Raise the exception that ends a suspended, stale or refused attempt."""
         if self.report:
             raise Suspended(self.report["awaits"]) if "awaits" in self.report else Stopped()
+        if self._refusal:
+            raise self._refusal
 
     def steps_to_finish(self) -> list[Future[Document]]:
         """Return the concurrent steps that must store their results before the attempt ends."""

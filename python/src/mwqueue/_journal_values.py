@@ -13,8 +13,9 @@ from typing import Any
 from ._classes import annotations_of, declared_by
 from ._codec import decode, encode, wire_bytes
 from ._envelope import TAGGED, check_version, is_tagged
-from ._errors import Permanent, ResultError
+from ._errors import ResultError
 from ._http import Document
+from ._journal import Journal
 from ._results import encode_result
 from ._tags import Restorer, UndeclaredClass
 
@@ -30,12 +31,12 @@ def result_hint(function: Callable[..., Any]) -> Any:
     return function if isinstance(function, type) else annotations_of(function).get("return", Any)
 
 
-def encode_step(name: str, value: object, hint: Any) -> str:
+def encode_step(journal: Journal, name: str, value: object, hint: Any) -> str:
     """Encode a step's result. A failure is permanent, because each retry would repeat the step's effect."""
     try:
         return _within_limit(encode_result(value, hint, ()))
     except Exception as error:
-        raise Permanent(f"cannot store the result of step {name!r}: {error}") from None
+        raise journal.refuse(f"cannot store the result of step {name!r}: {error}") from None
 
 
 def decode_step(entry: Document, hint: Any) -> Any:
