@@ -11,7 +11,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// A Sweeper deletes the journals and messages of tasks that have left both the queue and the history.
+// A Sweeper deletes the journals and messages of tasks that cannot be resumed: deleted tasks, and successful tasks in
+// the history. The history's byte limit does not cover journals.
 type Sweeper struct {
 	Session *coordinator.Session
 	Term    *coordinator.Term
@@ -21,7 +22,7 @@ type Sweeper struct {
 	blocks  map[task.Seq]*archivedSet // saves the reads of unchanged history blocks
 }
 
-// An archivedSet lists the tasks in one version of a history block.
+// An archivedSet lists the unsuccessful tasks in one version of a history block.
 type archivedSet struct {
 	mzxid int64
 	has   [task.HistoryBlock]bool
@@ -43,7 +44,7 @@ func (w *Sweeper) Sweep(ctx context.Context) (journals int, err error) {
 	if err := readError(dirs...); err != nil || len(missing) == 0 {
 		return journals, err
 	}
-	if err := w.dropExisting(ctx, missing); err != nil {
+	if err := w.dropNeeded(ctx, missing); err != nil {
 		return journals, err
 	}
 	earlier := w.missing
@@ -57,8 +58,8 @@ func (w *Sweeper) Sweep(ctx context.Context) (journals int, err error) {
 	return journals, err
 }
 
-// dropExisting removes the tasks that exist from a set. It reads the history last, because tasks only move there.
-func (w *Sweeper) dropExisting(ctx context.Context, ids map[task.ID]bool) error {
+// dropNeeded removes the tasks that need their journals. It reads the history last, because tasks only move there.
+func (w *Sweeper) dropNeeded(ctx context.Context, ids map[task.ID]bool) error {
 	live, _, err := w.Session.Children(ctx, task.TasksPath)
 	if err != nil {
 		return err
@@ -95,7 +96,8 @@ func (w *Sweeper) readBlock(ctx context.Context, block task.Seq) (*archivedSet, 
 	got := w.Session.GetEach(ctx, []string{path})[0]
 	set, history := &archivedSet{mzxid: got.Stat.Mzxid}, task.ParseHistory(block, got.Bytes)
 	for i := range task.Seq(task.HistoryBlock) {
-		_, set.has[i] = history.Find(block*task.HistoryBlock + i)
+		f, found := history.Find(block*task.HistoryBlock + i)
+		set.has[i] = found && f.Status != task.StatusDone
 	}
 	return set, readError(got)
 }
