@@ -134,7 +134,7 @@ func (b *Board) Questions() []Question {
 
 // nextQuestion picks the next read: first urgent reads, then array elements, then the cold-start backlog.
 // After those, it alternates between units that are about to be assigned, units that have left a worker,
-// dependencies and order keys.
+// dependencies, order keys and suspended tasks.
 func (b *Board) nextQuestion(ahead *window) (Question, bool) {
 	rq := &b.reads
 	if q, ok := rq.nextUrgent(); ok {
@@ -153,6 +153,11 @@ func (b *Board) nextQuestion(ahead *window) (Question, bool) {
 	}
 	if rq.lastID%4 == 1 {
 		if q, ok := b.deps.nextRead(); ok {
+			return q, true
+		}
+	}
+	if rq.lastID%8 == 6 {
+		if q, ok := rq.nextSuspended(); ok {
 			return q, true
 		}
 	}
@@ -214,6 +219,7 @@ type readQueue struct {
 	unresolved    []Question // reads of units in the unresolved state and of assignments in the missing stage
 	arrivals      []span     // unread units, grouped by listing, newest group last
 	unchecked     []Unit     // units that were read on standby and may have finished before the term
+	suspended     []Unit     // tasks that were suspended before the term
 	backlog       *backlog
 	warmup        warmup
 }

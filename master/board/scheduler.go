@@ -161,6 +161,7 @@ func (b *Board) reset() {
 		}
 	}
 	b.reads.reset(b.resetUnits())
+	b.recheckSuspended()
 	b.arrays.reset()
 	b.workers.recountAssigned()
 	b.workers.resetIndexes()

@@ -2,6 +2,7 @@ package board
 
 import (
 	"container/heap"
+	"maps"
 	"slices"
 )
 
@@ -29,6 +30,22 @@ func (b *Board) Suspended() (n int) {
 		}
 	}
 	return n
+}
+
+// recheckSuspended queues a read of each suspended task, because an earlier master may have taken its wake-up.
+// Background reads would starve on a busy cluster.
+func (b *Board) recheckSuspended() {
+	b.reads.suspended = slices.SortedFunc(maps.Keys(b.suspended), Unit.compare)
+}
+
+func (rq *readQueue) nextSuspended() (Question, bool) {
+	for len(rq.suspended) > 0 {
+		u := shift(&rq.suspended)
+		if r := rq.units.get(u); r != nil && r.state == delayed && r.readAt == 0 && !r.beingRead() {
+			return Question{Unit: u, Read: SpecFirst}, true
+		}
+	}
+	return Question{}, false
 }
 
 // delayUnlessMailed delays a task, or reads it again if its last read may have missed a message.
