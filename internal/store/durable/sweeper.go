@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -22,10 +23,12 @@ type Sweeper struct {
 	blocks  map[task.Seq]*archivedSet // saves the reads of unchanged history blocks
 }
 
-// An archivedSet lists the unsuccessful tasks in one version of a history block.
+// An archivedSet lists the tasks in one version of a history block.
 type archivedSet struct {
 	mzxid int64
 	has   [task.HistoryBlock]bool
+
+	resumable [task.HistoryBlock]bool
 }
 
 // Sweep makes one pass, and returns the number of journals that it found. It makes no request per existing task.
@@ -51,6 +54,9 @@ func (w *Sweeper) Sweep(ctx context.Context) (journals int, err error) {
 	w.missing = missing
 	for i, dir := range dirs {
 		gone := slices.DeleteFunc(dir.Names, func(name string) bool { return !missing[task.ID(name)] || !earlier[task.ID(name)] })
+		if taskDirs[i] == journal.SentPath { // A sender may repeat its message in a much later replay.
+			gone = slices.DeleteFunc(gone, w.isArchived)
+		}
 		for some := range slices.Chunk(gone, deleteBatch) {
 			err = cmp.Or(w.deleteUnlessResumed(ctx, taskDirs[i], some), err)
 		}
@@ -79,9 +85,15 @@ func (w *Sweeper) dropNeeded(ctx context.Context, ids map[task.ID]bool) error {
 	w.blocks = blocks
 	maps.DeleteFunc(ids, func(id task.ID, _ bool) bool {
 		n, isTask := id.Seq()
-		return !isTask || blocks[n/task.HistoryBlock].has[n%task.HistoryBlock]
+		return !isTask || blocks[n/task.HistoryBlock].resumable[n%task.HistoryBlock]
 	})
 	return nil
+}
+
+// isArchived reports whether the history has a task that dropNeeded has left in its set.
+func (w *Sweeper) isArchived(name string) bool {
+	n, _ := task.ID(name).Seq()
+	return w.blocks[n/task.HistoryBlock].has[n%task.HistoryBlock]
 }
 
 func (w *Sweeper) readBlock(ctx context.Context, block task.Seq) (*archivedSet, error) {
@@ -97,7 +109,7 @@ func (w *Sweeper) readBlock(ctx context.Context, block task.Seq) (*archivedSet, 
 	set, history := &archivedSet{mzxid: got.Stat.Mzxid}, task.ParseHistory(block, got.Bytes)
 	for i := range task.Seq(task.HistoryBlock) {
 		f, found := history.Find(block*task.HistoryBlock + i)
-		set.has[i] = found && f.Status != task.StatusDone
+		set.has[i], set.resumable[i] = found, found && f.Status != task.StatusDone
 	}
 	return set, readError(got)
 }

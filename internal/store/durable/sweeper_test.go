@@ -12,6 +12,8 @@ func TestSweepKeepsArchivedJournalOnlyForAResume(t *testing.T) {
 		withTask(t, func(f *fixture) {
 			ctx, block := f.Context(), task.ParseHistory(0, nil)
 			f.step(f.assign(), 1, "", nil)
+			send := func() error { return Send(ctx, f.s, nil, testTask, new(task.Spec), Message{Topic: "t", Key: "k"}) }
+			must(0, send())
 			block.Add(task.Finished{ID: testTask, Status: status})
 			if _, exists, err := f.s.Exists(ctx, task.HistoryPath); !must(exists, err) {
 				f.create(task.HistoryPath)
@@ -24,6 +26,9 @@ func TestSweepKeepsArchivedJournalOnlyForAResume(t *testing.T) {
 			must(sweeper.Sweep(ctx))
 			if got := must(sweeper.Sweep(ctx)); got != want {
 				f.Errorf("%s: %d journals, want %d", status, got, want)
+			}
+			if err := send(); err != nil {
+				f.Errorf("%s: repeated send: %v", status, err)
 			}
 		})
 	}
