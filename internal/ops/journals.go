@@ -109,6 +109,9 @@ func (d Direct) Wake(ctx context.Context, id task.ID) error {
 // requireWakeups returns an error if the latest master would not wake a task for its message.
 func requireWakeups(ctx context.Context, s *coordinator.Session) error {
 	data, _, err := s.Get(ctx, task.AssignPath)
+	if errors.Is(err, coordinator.ErrNoNode) { // No master has run yet.
+		return nil
+	}
 	if err == nil && len(data) > 0 && !slices.Contains(task.ParseTerm(data).Knows, journal.Capability) {
 		return fmt.Errorf("%w: messages need mw 1.2; upgrade the masters", submit.ErrNotUnderstood)
 	}

@@ -4,12 +4,9 @@ import {Card, Empty, Pending, State, Table} from './components.js';
 import {bytes, count, dateTime, plural, textOf} from './format.js';
 import {useGet} from './poll.js';
 
-/** @typedef {wire.Get<'tasks/1/journal'>['entries']} Entries */
-/** @typedef {NonNullable<Entries>[number]} Entry */
-
 const maxEntries = 200;
 
-/** @param {Entry} entry @param {wire.OpsDetails} task */
+/** @param {wire.JournalEntry} entry @param {wire.OpsDetails} task */
 function stateOf(entry, task) {
   if (entry.done) return entry.timed_out ? html`<${State} state="timed_out" tone="warning" />` : html`<${State} state="done" />`;
   // Changed code can leave a wait behind.
@@ -17,7 +14,7 @@ function stateOf(entry, task) {
   return html`<${State} state=${isAwaited ? 'waiting' : 'unfinished'} />`;
 }
 
-/** @param {Entry} entry */
+/** @param {wire.JournalEntry} entry */
 function detailOf(entry) {
   if (!entry.done) return entry.until ? 'until ' + dateTime(entry.until) : 'no timeout';
   const value = textOf(entry.value).trim();
@@ -31,7 +28,7 @@ export function Journal({task}) {
   if (poll.error && poll.error.status !== 404) return html`<${Card} title="Steps"><${Pending} poll=${poll} /><//>`;
   const entries = poll.data?.entries ?? [], unread = poll.data?.unread ?? 0;
   if (poll.stale || entries.length + unread === 0) return null;
-  /** @type {[string, (entry: Entry) => unknown, string?][]} */
+  /** @type {[string, (entry: wire.JournalEntry) => unknown, string?][]} */
   const columns = [
     ['Name', entry => entry.name + (entry.n > 1 ? ` #${entry.n}` : '')],
     ['Kind', entry => entry.kind, 'muted'],
