@@ -46,3 +46,25 @@ func ExampleReceive() {
 	fmt.Println(t.Wait(ctx))
 	// Output: receipt-17 approved by alice <nil>
 }
+
+// This example waits without a timeout, and distinguishes a suspension from a failure.
+func ExampleReceive_forever() {
+	mux, gate := mw.NewMux(), mw.Define[mw.None, bool]("gate")
+	gate.Handle(mux, func(ctx context.Context, _ mw.None) (bool, error) {
+		open, err := mw.Receive[bool](ctx, "open", mw.Forever)
+		if err != nil && !errors.Is(err, mw.ErrSuspended) {
+			log.Print(err)
+		}
+		return open, err
+	})
+	defer serve(mux)()
+	t, err := gate.Submit(ctx, client, mw.None{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	if err := client.Send(ctx, t.ID(), "open", true, ""); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(t.Wait(ctx))
+	// Output: true <nil>
+}

@@ -10,16 +10,18 @@ import (
 func TestEveryLibraryNameHasAnExample(t *testing.T) {
 	library := packages(t)["."]
 	used := make(map[string]bool)
-	for n := range ast.Preorder(parse(t, library, []string{"example_test.go"}, 0)[0]) {
-		switch n := n.(type) {
-		case *ast.SelectorExpr:
-			used[n.Sel.Name] = true
-		case *ast.KeyValueExpr:
-			if key, ok := n.Key.(*ast.Ident); ok {
-				used[key.Name] = true
+	for _, f := range parse(t, library, []string{"example_test.go", "example_durable_test.go"}, 0) {
+		for n := range ast.Preorder(f) {
+			switch n := n.(type) {
+			case *ast.SelectorExpr:
+				used[n.Sel.Name] = true
+			case *ast.KeyValueExpr:
+				if key, ok := n.Key.(*ast.Ident); ok {
+					used[key.Name] = true
+				}
+			case *ast.FuncDecl: // ExampleCodec counts as a use of Codec
+				used[strings.TrimPrefix(n.Name.Name, "Example")] = true
 			}
-		case *ast.FuncDecl: // ExampleCodec counts as a use of Codec
-			used[strings.TrimPrefix(n.Name.Name, "Example")] = true
 		}
 	}
 	for _, f := range parse(t, library, library.GoFiles, 0) {

@@ -7,7 +7,7 @@ import (
 )
 
 // sharedByRoles lists the packages that the master, the worker and the client may all import.
-const sharedByRoles = "internal/policy/lostfiles internal/policy/rerun internal/store/ledger internal/store/nodes internal/policy/parent internal/data/blobstore internal/store/attempts internal/data/dependency internal/policy/retries internal/store/lookup internal/store/taskstore internal/policy/workflow coordinator task/... direct httpguard boottime machine metrics internal/security/certexpiry internal/sys/procmetrics internal/security/seal internal/store/outbox"
+const sharedByRoles = "internal/policy/journal internal/store/durable internal/policy/lostfiles internal/policy/rerun internal/store/ledger internal/store/nodes internal/policy/parent internal/data/blobstore internal/store/attempts internal/data/dependency internal/policy/retries internal/store/lookup internal/store/taskstore internal/policy/workflow coordinator task/... direct httpguard boottime machine metrics internal/security/certexpiry internal/sys/procmetrics internal/security/seal internal/store/outbox"
 
 // importRules limits which packages of this module a package may import. Every rule that matches
 // a package applies to it. Test files are exempt.
@@ -16,7 +16,7 @@ const sharedByRoles = "internal/policy/lostfiles internal/policy/rerun internal/
 // follows the rules of PKG. Any package may import a utility under internal/; see [isUtility].
 var importRules = []struct{ packages, mayImport, reason string }{
 	// The library, the master, the worker and the client.
-	{".", "submit worker coordinator access task/... internal/policy/condition internal/store/attempts internal/policy/workflow internal/policy/retries internal/store/lookup internal/policy/parent internal/ops/children internal/ops/relay internal/ops internal/api internal/api/client internal/api/runner internal/security/auth", "the library is built on the client and the worker"},
+	{".", "submit worker internal/policy/journal internal/store/durable coordinator access task/... internal/policy/condition internal/store/attempts internal/policy/workflow internal/policy/retries internal/store/lookup internal/policy/parent internal/ops/children internal/ops/relay internal/ops internal/api internal/api/client internal/api/runner internal/security/auth", "the library is built on the client and the worker"},
 	{"master/...", "master/... internal/policy/condition internal/policy/placement " + sharedByRoles, "roles import neither each other nor the server"},
 	{"submit/...", "submit/... internal/security/audit internal/policy/placement " + sharedByRoles, "roles import neither each other nor the server"},
 	{"worker/...", "worker/... internal/policy/placement internal/store/finish internal/launch/container internal/launch/step internal/store/endpoints " + sharedByRoles, "roles import neither each other nor the server"},
@@ -28,7 +28,7 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"internal/store/taskstore", "internal/policy/placement internal/policy/workflow coordinator task/...", "all roles share the task store"},
 	{"internal/store/lookup", "internal/store/taskstore internal/policy/retries coordinator task/...", "all roles share the search for retries"},
 
-	{"internal/data/blobstore", "coordinator task/... direct metrics internal/store/attempts internal/store/taskstore", "every role uses the blob store"},
+	{"internal/data/blobstore", "coordinator task/... direct metrics internal/store/attempts internal/store/taskstore internal/policy/journal", "every role uses the blob store"},
 
 	// Pure packages, which do no I/O.
 	{"internal/policy/workflow", "task/...", "the rules of workflows are pure"},
@@ -37,7 +37,8 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"master/board", "task task/array master/arrays internal/policy/placement", "the scheduler is pure"},
 	{"internal/policy/placement master/arrays master/schedule values", "task/...", "a pure package needs only the task types"},
 	{"internal/security/seal", "task coordinator", "seals need only the task types and a session"},
-	{"internal/policy/parent", "task", "workers and clients share the state of a parent"},
+	{"internal/policy/journal", "task", "the rules of a journal do no I/O"},
+	{"internal/policy/parent", "task internal/policy/journal", "workers and clients share the state of a parent"},
 	{"internal/record/webhook", "", "the rules of webhooks are pure"},
 	{"internal/store/outbox", "coordinator", "the outbox needs only a session"},
 	{"internal/security/audit", "coordinator task", "the audit log needs only a session"},
@@ -63,7 +64,7 @@ var restrictedImports = []struct{ importPath, importedBy, reason string }{
 	{"github.com/minio/minio-go/v7", "internal/data/blob/s3/...", "the S3 back end wraps the S3 client"},
 	{module + "/internal/data/blob/s3", "cmd/mw internal/data/blob/s3/s3test", "a program that imports only package mw must not link S3"},
 	{"time/tzdata", "cmd/mw", "each program decides whether to embed the time zone database"},
-	{module + "/internal/ops", ". cmd/... web top internal/...", "operations are for front ends"},
+	{module + "/internal/ops", ". cmd/... web top mwtest internal/...", "operations are for front ends"},
 	{module + "/zkserver/certs/certstest", "", "only tests may generate certificates"},
 }
 
