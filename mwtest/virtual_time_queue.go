@@ -49,6 +49,7 @@ const sessionTimeout = 24 * time.Hour
 func New(t testing.TB, mux *mw.Mux, options ...func(*mw.WorkerConfig)) *Queue {
 	t.Helper()
 	checkBubble(t)
+	t.TempDir() // The first call registers the removal of all directories, which must follow the workers' shutdown.
 	// This cleanup runs last; it gives handlers that ignore their context time to finish.
 	t.Cleanup(func() { time.Sleep(24 * time.Hour) })
 	listener := zktest.NewListener()
