@@ -36,6 +36,7 @@
 //	utilization   the share of busy slots, with tasks of 10 ms, 100 ms and 1 s and mixed resources
 //	workflow      workflows of 10,000 steps in three shapes
 //	commands      short commands on mw, Slurm, GNU parallel and Dask
+//	durable       functions with three durable steps on mw, DBOS and Restate
 //
 // # Structure
 //

@@ -12,6 +12,9 @@ import (
 type program struct {
 	name string
 
+	// pinned ignores PATH, which may have another version.
+	pinned bool
+
 	// places lists directories to search in addition to PATH, as filepath.Glob patterns.
 	places []string
 
@@ -22,7 +25,7 @@ type program struct {
 
 // find returns the program's path. If the program is missing, find installs it under dir.
 func (p program) find(ctx context.Context, dir string) (string, error) {
-	if path, err := exec.LookPath(p.name); err == nil {
+	if path, err := exec.LookPath(p.name); err == nil && !p.pinned {
 		return path, nil
 	}
 	own := filepath.Join(dir, p.pack)

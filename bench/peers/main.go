@@ -28,6 +28,8 @@ func run() int {
 		err = runWorker(ctx, args[1], args[2])
 	case len(args) == 4 && args[0] == "sleepers":
 		err = runSleepers(ctx, args[1], args[2], args[3])
+	case len(args) == 2 && args[0] == "durable-worker":
+		err = runDurableWorker(ctx, args[1])
 	default:
 		err = runCompare(ctx, args)
 	}
@@ -58,6 +60,7 @@ type config struct {
 	window               time.Duration
 	steps                int
 	commands             int
+	callers              int
 }
 
 func runCompare(ctx context.Context, args []string) error {
@@ -72,12 +75,13 @@ func runCompare(ctx context.Context, args []string) error {
 	f.StringVar(&cfg.mw, "mw", "../../bin/mw", "mw `binary` for the server, master and commands; the worker and client are built from this source tree")
 	f.StringVar(&cfg.programs, "programs", "../../bin/peers", "install missing programs under `DIR`")
 	f.StringVar(&cfg.dir, "dir", "", "store data under `DIR`, to measure that disk (default: the temporary directory)")
-	mode := f.String("mode", "queues", "run this `benchmark`: queues, utilization, workflow or commands")
+	mode := f.String("mode", "queues", "run this `benchmark`: queues, utilization, workflow, commands or durable")
 	f.IntVar(&cfg.workers, "workers", 1000, "in mode utilization, run `N` workers for 1 s tasks, and proportionally fewer for shorter tasks")
 	f.IntVar(&cfg.workerSlots, "worker-slots", 2, "in mode utilization, give each worker `N` slots")
-	f.DurationVar(&cfg.window, "window", 10*time.Second, "measure the sustained rate and the utilization for this `duration`")
+	f.DurationVar(&cfg.window, "window", 10*time.Second, "measure the sustained rate, the utilization and durable functions for this `duration`")
 	f.IntVar(&cfg.steps, "steps", 10_000, "in mode workflow, give each workflow `N` steps")
 	f.IntVar(&cfg.commands, "commands", 4000, "in mode commands, run `N` commands, or a fiftieth as many on Slurm")
+	f.IntVar(&cfg.callers, "callers", 64, "in mode durable, run `N` functions concurrently")
 	asJSON := f.Bool("json", false, "print JSON")
 	if err := f.Parse(args); err != nil {
 		return err
@@ -98,7 +102,7 @@ func runCompare(ctx context.Context, args []string) error {
 		w := newWorkload(cfg)
 		r, err = w, w.run(ctx, cfg)
 	default:
-		return fmt.Errorf("unknown mode %q; choose from queues, utilization, workflow and commands", *mode)
+		return fmt.Errorf("unknown mode %q; choose from queues, utilization, workflow, commands and durable", *mode)
 	}
 	if *asJSON {
 		return errors.Join(err, json.NewEncoder(os.Stdout).Encode(r))
@@ -114,8 +118,8 @@ func (c *config) check(rest []string, queues, figures string) (err error) {
 	if c.rounds < 1 || c.tries < 1 || c.tasks < batchSize || c.waiting < 1 {
 		return fmt.Errorf("-rounds, -tries and -waiting must be at least 1, and -tasks %d", batchSize)
 	}
-	if c.workers < 1 || c.workerSlots < 1 || c.steps < 1 || c.commands < 1 || c.window < time.Second {
-		return errors.New("-workers, -worker-slots, -steps and -commands must be at least 1, and -window 1s")
+	if c.workers < 1 || c.workerSlots < 1 || c.steps < 1 || c.commands < 1 || c.callers < 1 || c.window < time.Second {
+		return errors.New("-workers, -worker-slots, -steps, -commands and -callers must be at least 1, and -window 1s")
 	}
 	if c.kinds, err = kindsOf(queues); err != nil {
 		return err

@@ -58,7 +58,7 @@ func buildCommit(ctx context.Context, programs, commit string) (string, error) {
 		(cd ../.. && cp -R --parents internal/sys/cpusteal internal/testing/slurmcluster "$0")
 		cp go.sum "$0/bin/peers.sum"
 		sed "s|=> \.\./\.\.$|=> $0|" go.mod > "$0/bin/peers.mod"
-		GOWORK=off go build -mod=mod -modfile="$0/bin/peers.mod" -o "$0/bin/peers" .`
+		GOWORK=off go build -tags oldcommit -mod=mod -modfile="$0/bin/peers.mod" -o "$0/bin/peers" .`
 	if out, err := exec.CommandContext(ctx, "bash", "-eo", "pipefail", "-c", build, dir, commit).CombinedOutput(); err != nil {
 		return "", errors.Join(fmt.Errorf("build mw at %s: %w\n%s", commit, err, out), os.RemoveAll(dir))
 	}

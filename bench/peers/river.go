@@ -26,7 +26,7 @@ var riverKind = kind{
 	programs: []program{postgres("initdb"), postgres("postgres")},
 	done:     "PostgreSQL has recorded its completion, which River does every 250 ms or every 100 tasks",
 	start: func(ctx context.Context, t *trial) (queue, error) {
-		address, err := startPostgres(ctx, t)
+		address, err := startPostgres(ctx, t, moduleVersion("github.com/riverqueue/river"))
 		if err != nil {
 			return nil, err
 		}
@@ -83,7 +83,7 @@ func postgres(name string) program {
 }
 
 // startPostgres creates a database, starts its server and returns the address.
-func startPostgres(ctx context.Context, t *trial) (address string, err error) {
+func startPostgres(ctx context.Context, t *trial, libraryVersion string) (address string, err error) {
 	if address, err = freeAddress(); err != nil {
 		return "", err
 	}
@@ -91,7 +91,7 @@ func startPostgres(ctx context.Context, t *trial) (address string, err error) {
 	if err != nil {
 		return "", err
 	}
-	t.version = moduleVersion("github.com/riverqueue/river") + " on PostgreSQL " + version
+	t.version = libraryVersion + " on PostgreSQL " + version
 	data := filepath.Join(t.dir, "data")
 	if err := os.Mkdir(data, 0o700); err != nil {
 		return "", err

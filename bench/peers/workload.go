@@ -20,6 +20,7 @@ var workloads = map[string]func(config) *workload{
 	"utilization": utilizationWorkload,
 	"workflow":    workflowWorkload,
 	"commands":    commandsWorkload,
+	"durable":     durableWorkload,
 }
 
 // A workload is a benchmark whose result is a table with one trial per column.

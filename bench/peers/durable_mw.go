@@ -1,0 +1,63 @@
+//go:build !oldcommit
+
+package main
+
+import (
+	"context"
+	"runtime"
+	"strconv"
+
+	"github.com/mwqueue/mw"
+	"github.com/mwqueue/mw/worker"
+)
+
+var addThree = mw.Define[int, int]("add-three")
+
+func measureDurableMW(ctx context.Context, t *trial, v values) error {
+	servers, err := startRoles(ctx, t)
+	if err != nil {
+		return err
+	}
+	if err := t.start("worker", t.self("durable-worker", strconv.Itoa(t.cfg.callers))); err != nil {
+		return err
+	}
+	if err := t.awaitWorkers(ctx, 1); err != nil {
+		return err
+	}
+	client, err := mw.Open(mw.ClientConfig{Servers: servers, Access: "none"})
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	return closedLoop(t.cfg.callers, func(ctx context.Context, n int) (int, error) {
+		call, err := addThree.Submit(ctx, client, n)
+		if err != nil {
+			return 0, err
+		}
+		return call.Wait(ctx)
+	}).measure(ctx, t, v)
+}
+
+// runDurableWorker is the main function of the worker process. It has a slot for each caller.
+func runDurableWorker(ctx context.Context, callers string) error {
+	runtime.GOMAXPROCS(1) // Node also runs the functions on one thread.
+	slots, err := strconv.Atoi(callers)
+	if err != nil {
+		return err
+	}
+	client, err := mw.Open(mw.ClientConfig{Access: "none"})
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	mux := mw.NewMux()
+	addThree.Handle(mux, func(ctx context.Context, n int) (_ int, err error) {
+		for _, name := range []string{"first", "second", "third"} {
+			if n, err = mw.Step(ctx, name, func(context.Context) (int, error) { return n + 1, nil }); err != nil {
+				return 0, err
+			}
+		}
+		return n, nil
+	})
+	return mw.NewWorker(mw.WorkerConfig{Client: client, Mux: mux, Slots: slots, Worker: worker.Config{Dir: "worker"}}).Run(ctx)
+}
