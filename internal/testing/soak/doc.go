@@ -12,6 +12,7 @@
 //
 //   - Every scenario's tasks reach the expected final states, with the expected results.
 //   - A schedule submits exactly one task per due time.
+//   - A removed task leaves no journal, and a finished parent releases its children.
 //   - No process exits unless the test ends it.
 //   - Memory, goroutines, file descriptors, znodes and disk use reach a plateau; see [Growth].
 //

@@ -36,8 +36,9 @@ type load struct {
 	client  *mw.Client
 	webhook string // the URL of the receiver
 
-	mu     sync.Mutex     // protects passed
-	passed map[string]int // by scenario name
+	mu      sync.Mutex     // protects the fields below
+	passed  map[string]int // by scenario name
+	removed []string       // the removed tasks that had a journal
 }
 
 // newLoad configures the cluster, and starts the webhook receiver and the Go worker.
@@ -81,6 +82,7 @@ func (l *load) startGoWorker(ctx context.Context) {
 	must(l.t, err)
 	mux := mw.NewMux()
 	double.Handle(mux, func(_ context.Context, n int) (int, error) { return 2 * n, nil })
+	order.Handle(mux, handleOrder)
 	ctx, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -158,6 +160,7 @@ func (l *load) check(ctx context.Context) {
 		return err
 	}))
 	l.checkSchedule(end)
+	l.checkJournals(ctx)
 }
 
 func (l *load) checkSchedule(end time.Time) {

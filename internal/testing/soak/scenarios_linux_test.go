@@ -141,6 +141,11 @@ var scenarios = map[string]func(*user){
 	"child-task": func(u *user) {
 		u.expect(u.submit(object{"run": "mw submit 'sleep 1; echo child' > $MW_RESULT", "retries": 10, "backoff": "1s..5s"}), "result", "child")
 	},
+	"child-reuse":     (*user).reuseChild,
+	"durable-handler": (*user).durableHandler,
+	"durable-script":  (*user).durableScript,
+	"remove-sleeper":  (*user).removeSleeper,
+	"order-key":       (*user).orderKey,
 	"multi-node": func(u *user) {
 		run := "srun printenv SLURM_NODEID > nodes && sort nodes > $MW_RESULT"
 		u.expect(u.submit(object{"run": run, "nodes": 2, "retries": 10, "backoff": "1s..5s"}), "result", "0\n1")

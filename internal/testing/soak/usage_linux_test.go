@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/record/deaths"
 	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/mwtest"
@@ -135,13 +136,14 @@ func (u *usage) sampleDisk(dir string) {
 	u.add("files", dir, float64(files))
 }
 
-// sampleZnodes counts the znodes below each top-level znode.
+// sampleZnodes counts the znodes below each top-level znode. The journals have their own series.
 func (u *usage) sampleZnodes(ctx context.Context) error {
 	out, err := u.c.cli(ctx, "", "zk", "ls", "/")
 	if err != nil {
 		return err
 	}
 	names := strings.Split(strings.Trim(out, "[]"), ", ")
+	names = slices.Insert(names, 0, journal.RootPath[1:])
 	var script strings.Builder
 	for _, name := range names {
 		fmt.Fprintf(&script, "getAllChildrenNumber /%s\n", name)
@@ -153,10 +155,17 @@ func (u *usage) sampleZnodes(ctx context.Context) error {
 	if len(counts) != len(names) {
 		return fmt.Errorf("counts %q for the znodes %q", counts, names)
 	}
+	journals := 0
 	for i, name := range names {
 		n, err := strconv.Atoi(counts[i])
 		if err != nil {
 			return err
+		}
+		switch "/" + name {
+		case journal.RootPath:
+			journals = n
+		case "/groups":
+			n -= journals
 		}
 		u.add("znodes", "/"+name, float64(n))
 	}
