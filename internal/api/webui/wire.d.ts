@@ -127,7 +127,7 @@ export interface EntryRequest {
   "error"?: string;
   "failed"?: number;
   "job": string;
-  "kind": string;
+  "kind": "step" | "sleep" | "receive";
   "n": number;
   "name": string;
   "seconds"?: number;
@@ -1061,7 +1061,7 @@ export interface JournalEntry {
   "done": boolean;
   "error"?: string;
   "failed"?: number;
-  "kind": string;
+  "kind": "step" | "sleep" | "receive";
   "masked"?: boolean;
   "n": number;
   "name": string;
@@ -1083,7 +1083,7 @@ export interface JournalReply {
   "done": boolean;
   "error"?: string;
   "failed"?: number;
-  "kind": string;
+  "kind": "step" | "sleep" | "receive";
   "masked"?: boolean;
   "n": number;
   "name": string;
