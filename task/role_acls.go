@@ -183,7 +183,7 @@ var accessTable = []struct {
 	{"/mw-cluster/*", Access{}},
 	{"/mw-cluster/*/*", Access{}},
 
-	// Clients send messages to durable functions, but cannot forge the results of their steps.
+	// Clients send messages to durable functions. Only workers and masters write journal entries.
 	{GroupsPath + "/.durable/journals", Access{Read: RoleViewer, Create: RoleWorker, Delete: RoleMaster}},
 	{GroupsPath + "/.durable/journals/*", Access{Read: RoleViewer, Write: RoleWorker, Create: RoleWorker, Delete: RoleMaster}},
 	{GroupsPath + "/.durable/journals/*/*", Access{Read: RoleViewer, Write: RoleWorker}},
