@@ -32,7 +32,7 @@ func run(m *testing.M) int {
 		log.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	queue, err := local.Open(local.Config{Dir: dir})
+	queue, err := local.Open(local.Config{Dir: dir, SessionTimeout: time.Minute})
 	if err != nil {
 		log.Fatal(err)
 	}

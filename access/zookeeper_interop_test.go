@@ -44,12 +44,7 @@ func TestInteropFilesWithApacheZooKeeper(t *testing.T) {
 	}
 	newServer, newWorker := files("during")
 	for _, server := range []string{oldServer, newServer} {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		addr := l.Addr().String()
-		l.Close() // the server binds this port next
+		addr := reference.FreeAddr(t)
 		_, port, _ := net.SplitHostPort(addr)
 		reference.Start(t, reference.Version39, "secureClientPort="+port, "secureClientPortAddress=127.0.0.1",
 			"serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory",

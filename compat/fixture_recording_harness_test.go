@@ -216,32 +216,46 @@ func (r recorded) missingNames(t *testing.T, name string, got nameSet) []string 
 // dumpTree returns a server's whole tree, with one line per znode.
 func dumpTree(t *testing.T, addr string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	return must(tryDumpTree(t.Context(), addr))(t)
+}
+
+// tryDumpTree is like dumpTree, but returns its error.
+func tryDumpTree(ctx context.Context, addr string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	c := must(client.Dial(ctx, client.Config{Servers: []string{addr}}))(t)
+	c, err := client.Dial(ctx, client.Config{Servers: []string{addr}, SessionTimeout: 40 * time.Second})
+	if err != nil {
+		return "", err
+	}
 	defer c.Close()
-	check(t, c.AddAuth(ctx, "digest", []byte("ann:secret")))
-	check(t, c.AddAuth(ctx, "digest", []byte("super:secret")))
+	for _, login := range []string{"ann:secret", "super:secret"} {
+		if err := c.AddAuth(ctx, "digest", []byte(login)); err != nil {
+			return "", err
+		}
+	}
 	var lines strings.Builder
-	var dump func(path string)
-	dump = func(path string) {
+	var dump func(path string) error
+	dump = func(path string) error {
 		data, stat, err := c.Get(ctx, path, false)
 		if err != nil {
-			t.Fatalf("get %s: %v", path, err)
+			return fmt.Errorf("get %s: %w", path, err)
 		}
 		acl, _, err := c.GetACL(ctx, path)
 		if err != nil {
-			t.Fatalf("get ACL of %s: %v", path, err)
+			return fmt.Errorf("get ACL of %s: %w", path, err)
 		}
 		fmt.Fprintf(&lines, "%s %q %+v %v\n", path, data, stat, acl)
 		names, _, err := c.Children(ctx, path, false)
 		if err != nil {
-			t.Fatalf("list %s: %v", path, err)
+			return fmt.Errorf("list %s: %w", path, err)
 		}
 		for _, name := range slices.Sorted(slices.Values(names)) {
-			dump(strings.TrimSuffix(path, "/") + "/" + name)
+			if err := dump(strings.TrimSuffix(path, "/") + "/" + name); err != nil {
+				return err
+			}
 		}
+		return nil
 	}
-	dump("/")
-	return lines.String()
+	err = dump("/")
+	return lines.String(), err
 }

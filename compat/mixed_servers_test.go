@@ -1,11 +1,13 @@
 package compat_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/mwqueue/mw/mwtest"
 	"github.com/mwqueue/mw/zkserver/client"
@@ -34,15 +36,25 @@ func TestLongMixedEnsembleAgreesOnRandomWrites(t *testing.T) {
 	for seed := range uint64(20) {
 		sendRandomWrites(t, c.Members()[seed%2].Addr, seed)
 	}
-	await(t, "equal trees", func() bool { return dumpTree(t, upgraded.Addr) == dumpTree(t, released.Addr) })
-	if n := strings.Count(dumpTree(t, upgraded.Addr), "\n"); n < 100 {
+	var tree string
+	await(t, "equal trees", func() bool { // A dump can fail during an election, or while a member catches up.
+		ours, err1 := tryDumpTree(t.Context(), upgraded.Addr)
+		theirs, err2 := tryDumpTree(t.Context(), released.Addr)
+		if err := errors.Join(err1, err2); err != nil {
+			t.Log(err)
+			return false
+		}
+		tree = ours
+		return ours == theirs
+	})
+	if n := strings.Count(tree, "\n"); n < 100 {
 		t.Errorf("the writes left only %d znodes", n)
 	}
 }
 
 // sendRandomWrites pipelines the writes of a random request stream, below a root of their own.
 func sendRandomWrites(t *testing.T, addr string, seed uint64) {
-	c := must(client.Dial(t.Context(), client.Config{Servers: []string{addr}}))(t)
+	c := must(client.Dial(t.Context(), client.Config{Servers: []string{addr}, SessionTimeout: 40 * time.Second}))(t)
 	defer c.Close()
 	root := difftest.Root[:len(difftest.Root)-1] + string(rune('a'+seed))
 	createRoot := func() bool {
@@ -92,7 +104,7 @@ func testReleasedRoles(t *testing.T, release string, hasSecrets bool) {
 	})
 	program := binaryOf(t, release)
 	server := start(t, mwtest.Config{Binary: current, Via: via})
-	c := start(t, mwtest.Config{Binary: program, Servers: server.Servers(), Via: via})
+	c := start(t, mwtest.Config{Binary: program, Servers: server.Servers(), Via: via, SessionTimeout: 40 * time.Second})
 	must(c.StartMaster("master"))(t)
 	must(c.StartWorker("worker", 1))(t)
 	as := func(role string, args ...string) string {

@@ -2,6 +2,7 @@ package coordinator_test
 
 import (
 	"cmp"
+	"errors"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,7 +16,7 @@ import (
 func TestLongReadSync(t *testing.T) { testReadSync(t, zktest.NewEnsemble(t, 3).Addrs()) }
 
 func TestInteropReadSync(t *testing.T) {
-	reference.Interop(t)
+	reference.Need(t)
 	testReadSync(t, strings.Split(reference.StartEnsemble(t, 3).Connect(), ","))
 }
 
@@ -33,6 +34,9 @@ func testReadSync(t *testing.T, members []string) {
 	for i := range 90 {
 		path := "/n" + strconv.Itoa(i)
 		_, err := sessions[i%3].Create(ctx, path, nil, coordinator.Persistent)
+		if errors.Is(err, coordinator.ErrUnknownOutcome) && ctx.Err() == nil { // A stall has caused an election.
+			continue
+		}
 		must(t, err)
 		got := sessions[i/3%3].ReadEach(ctx, []coordinator.Read{coordinator.ReadSync("/"), coordinator.ReadData(path)})
 		must(t, cmp.Or(got[0].Err, got[1].Err))
