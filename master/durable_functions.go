@@ -2,6 +2,7 @@ package master
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -29,6 +30,13 @@ func (r reader) withWait(ctx context.Context, id task.ID, awaits string, a board
 	}
 	a.Suspended = true
 	return a
+}
+
+// requireJournal keeps a task that has been suspended away from workers that cannot replay its steps.
+func requireJournal(spec *task.Spec) {
+	if !slices.Contains(spec.Requires, journal.Capability) {
+		spec.Requires = append(slices.Clip(spec.Requires), journal.Capability)
+	}
 }
 
 // followWakeups notifies the scheduler of new messages until the term ends. A wake-up can be deleted immediately,

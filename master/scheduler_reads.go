@@ -326,6 +326,7 @@ func (r reader) children(ctx context.Context, id task.ID, a board.Answer) board.
 		a.Deaths = max(a.Deaths, attempt.Deaths)
 		if attempt.Awaits != "" { // A long-lived task that reaches its next wait is no poison task.
 			a.Deaths = 0
+			requireJournal(&a.Spec)
 		}
 		if attempt.IsFree() && !attempt.Declined { // the scheduler needs every declined attempt
 			free = append(free, n)

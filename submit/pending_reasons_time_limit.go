@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/record/owners"
 )
@@ -35,13 +36,17 @@ func (o *Outlook) timeLimit() time.Duration {
 	return placement.RoundTimeout(cmp.Or(o.Task.Spec.Timeout, placement.ImposedTimeout(&o.Queue, 0)))
 }
 
-// capabilities returns the capabilities that a worker needs for the task and for its queue's time limit.
+// capabilities returns the capabilities that a worker needs for the task, its journal and its queue's time limit.
 func (o *Outlook) capabilities() []string {
 	spec := &o.Task.Spec
-	if placement.ImposedTimeout(&o.Queue, spec.Timeout) == 0 {
-		return spec.Requires
+	needed := slices.Clip(spec.Requires)
+	if o.Task.Last.Awaits != "" {
+		needed = append(needed, journal.Capability)
 	}
-	return append(slices.Clip(spec.Requires), owners.PolicyCapability)
+	if placement.ImposedTimeout(&o.Queue, spec.Timeout) != 0 {
+		needed = append(needed, owners.PolicyCapability)
+	}
+	return needed
 }
 
 // maxTimeoutReasons returns the pending reason if the task's timeout is too long for its queue.

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/durable"
@@ -64,7 +65,7 @@ func (d Direct) Send(ctx context.Context, id task.ID, m durable.Message) error {
 				return err
 			}
 		}
-		if err = durable.Send(ctx, s, d.Blobs(), t.ID, &t.Spec, m); errors.Is(err, durable.ErrFinished) {
+		if err = durable.Send(ctx, s, blobstore.Sender{Client: d.Blobs()}, t.ID, &t.Spec, m); errors.Is(err, durable.ErrFinished) {
 			return submit.ErrFinal
 		}
 		return err

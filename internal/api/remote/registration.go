@@ -18,6 +18,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/record/keylimit"
 	"github.com/mwqueue/mw/internal/record/lease"
@@ -33,7 +34,8 @@ import (
 
 // capabilities lists what remote workers support. The master assigns them no task that requires more.
 var capabilities = append(option.HandlerCapabilities(), "requires", "held_with", "pacing", keylimit.Capability, task.WordDrain,
-	task.WordWorkflow, task.WordAfterRetries, blobstore.Capability, lease.Remote, payloadlist.Capability, owners.PolicyCapability)
+	task.WordWorkflow, task.WordAfterRetries, blobstore.Capability, lease.Remote, payloadlist.Capability, owners.PolicyCapability,
+	journal.Capability)
 
 const (
 	maxSlots          = 10_000

@@ -52,8 +52,13 @@ type cluster struct {
 }
 
 func newCluster(t *testing.T, before func(method, key string)) *cluster {
+	return newClusterWith(t, func(m *blobstore.Memory) { m.Before = before })
+}
+
+// newClusterWith prepares the back end before any process opens it.
+func newClusterWith(t *testing.T, prepare func(*blobstore.Memory)) *cluster {
 	c := &cluster{t: t, ctx: t.Context(), server: blobstore.NewServer(t), backend: blobstore.NewMemory(t), files: map[string][]string{}}
-	c.backend.Before = before
+	prepare(c.backend)
 	t.Cleanup(func() {
 		c.Close()
 		c.running.Wait()

@@ -121,6 +121,9 @@ func (c *Client) readReferences(ctx context.Context) (all references, err error)
 			if err != nil {
 				return err
 			}
+			if err := all.readJournals(ctx, s); err != nil {
+				return err
+			}
 			if err := all.readHistory(ctx, s, tree); err != nil {
 				return err
 			}
