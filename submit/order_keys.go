@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/mwqueue/mw/internal/record/orderkey"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -59,8 +60,8 @@ func (o *Outlook) orderReasons() []Reason {
 	case w.Status != "":
 		r.Obstacle = OrderBlocked
 		r.Text = fmt.Sprintf("the order key %q is blocked by task %s, which ended as %s", spec.OrderKey, id, w.Status)
-		if spec.StepOf != "" {
-			r.Text += fmt.Sprintf(`; in an unfinished workflow, use "mw retry %s"`, id)
+		if w.InWorkflow {
+			r.Text += orderkey.InWorkflowSuffix
 		}
 	case r.Task == spec.Parent:
 		r.Text = fmt.Sprintf("its parent %s has the order key %q: if the parent waits for this task, cancel one of them", id, spec.OrderKey)

@@ -231,5 +231,5 @@ func (c *Client) unfinishedRunError(ctx context.Context, id task.ID) error {
 	if steps, err := c.Steps(ctx, id); err == nil && len(steps) == 0 {
 		return conflictError(fmt.Sprintf(`%s has not ended, and has no steps yet; if its submit was interrupted, run "mw cancel %s" first`, id, id.Short()))
 	}
-	return conflictError(fmt.Sprintf("%s has not ended", id))
+	return conflictError(fmt.Sprintf(`%s has not ended; wait for it, or repeat a failed step with "mw retry %s/STEP"`, id, id.Short()))
 }

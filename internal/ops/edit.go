@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/audit"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -22,6 +24,12 @@ func (d Direct) Edit(ctx context.Context, targets Targets, e task.Edit, report f
 	ids := targets.IDs
 	if !targets.Matched {
 		ids = d.eligible(ctx, task.ControlEdit, ids, report)
+	}
+	if e.ChangesStart() && len(ids) > 0 {
+		var err error
+		if ids, err = d.refuseSuspended(ctx, ids, report); err != nil {
+			return fmt.Errorf("edit: %w", err)
+		}
 	}
 	if len(ids) == 0 {
 		return nil
@@ -41,6 +49,30 @@ func (d Direct) Edit(ctx context.Context, targets Targets, e task.Edit, report f
 		}
 		return d.editNamed(ctx, ids, e, answered)
 	})
+}
+
+// refuseSuspended reports an error for each suspended task, and returns the other tasks. A new start time would not
+// change the deadline in a journal.
+func (d Direct) refuseSuspended(ctx context.Context, ids []task.ID, report func(task.ID, error)) (others []task.ID, err error) {
+	for batch := range slices.Chunk(ids, retryBatch) {
+		var tasks []taskstore.Snapshot
+		err := d.withSession(ctx, func(s *coordinator.Session) (err error) {
+			tasks, err = taskstore.LoadEach(ctx, s, batch, taskstore.Parts{Attempts: 1})
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		for i, id := range batch {
+			if t := &tasks[i]; t.IsFinished() || t.Last().Awaits == "" {
+				others = append(others, id)
+			} else {
+				report(id, InvalidError(fmt.Sprintf(`%s has started, and its journal sets its wake time; `+
+					`end a wait with "mw send" or POST /v1/tasks/%[1]s/wake`, id)))
+			}
+		}
+	}
+	return others, nil
 }
 
 // checkRemovals returns an error unless each name is a resource or worker label of at least one of the

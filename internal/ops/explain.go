@@ -3,8 +3,11 @@ package ops
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/record/orderkey"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -67,7 +70,7 @@ func NewReason(r submit.Reason) Reason {
 	case r.Obstacle == submit.Held:
 		v.Remedy += " " + r.Task.Short()
 	case r.Obstacle == submit.OrderBlocked:
-		v.Remedy = fmt.Sprintf("mw resume %s, or mw rm %[1]s", r.Task.Short())
+		v.Remedy = orderkey.Remedy(r.Task.Short(), strings.HasSuffix(r.Text, orderkey.InWorkflowSuffix))
 	case r.Queue != "":
 		v.Remedy += " " + r.Queue
 	case r.Task != "":
@@ -88,7 +91,15 @@ func newPending(o submit.Outlook, now time.Time) (p Pending) {
 	if isMisnamed(o.Task) {
 		return Pending{Reasons: []Reason{{Text: "masters ignore this task: its znode was created manually with an invalid name", Remedy: "create -s /tasks/task-"}}}
 	}
-	p.Reasons, p.ExpectedStart = views(o.Reasons(now), NewReason), o.Start
+	awaited, _ := journal.ParseKey(o.Task.Last.Awaits)
+	p.ExpectedStart = o.Start
+	p.Reasons = views(o.Reasons(now), func(r submit.Reason) Reason {
+		v := NewReason(r)
+		if r.Obstacle == submit.BacksOff && awaited.Kind == journal.Receive {
+			v.Remedy = "mw send " + o.Task.ID.Short() + " TOPIC VALUE"
+		}
+		return v
+	})
 	if o.Before >= 0 {
 		p.Before, p.Ahead = new(o.Before), o.Next
 	}

@@ -32,7 +32,10 @@ const previewBytes = 200
 // Journal returns a task's steps, sleeps and receives, with the beginning of each value.
 func (d Direct) Journal(ctx context.Context, id task.ID) (l journal.Listing, err error) {
 	err = d.withSnapshot(ctx, id, func(s *coordinator.Session, t *taskstore.Snapshot) error {
-		l, err = durable.List(ctx, s, journal.Of(id, &t.Spec))
+		of := journal.Of(id, &t.Spec)
+		if l, err = durable.List(ctx, s, of); err == nil && l.Unread > 0 {
+			l.UnreadTopics, err = durable.UnreadTopics(ctx, s, of)
+		}
 		return err
 	})
 	for i, e := range l.Entries {
@@ -121,23 +124,34 @@ func requireWakeups(ctx context.Context, s *coordinator.Session) error {
 
 // withSnapshot calls a function with a task and its last attempt. It repeats the call after temporary errors.
 func (d Direct) withSnapshot(ctx context.Context, id task.ID, use func(*coordinator.Session, *taskstore.Snapshot) error) error {
+	err := d.withSession(ctx, func(s *coordinator.Session) error {
+		t, err := taskstore.Load(ctx, s, id, taskstore.Parts{Attempts: 1})
+		if errors.Is(err, submit.ErrNoTask) && s.Sync(ctx, task.TasksPath) == nil { // This server may lag.
+			t, err = taskstore.Load(ctx, s, id, taskstore.Parts{Attempts: 1})
+		}
+		if err != nil {
+			return err
+		}
+		return use(s, &t)
+	})
+	if err != nil {
+		return fmt.Errorf("%s: %w", id, err)
+	}
+	return nil
+}
+
+// withSession calls a function with the current session. It repeats the call after temporary errors.
+func (d Direct) withSession(ctx context.Context, use func(*coordinator.Session) error) error {
 	for pause := (coordinator.Backoff{}); ; {
 		s, err := d.Client.Session(ctx)
 		if err != nil {
 			return err
 		}
-		t, err := taskstore.Load(ctx, s, id, taskstore.Parts{Attempts: 1})
-		if errors.Is(err, submit.ErrNoTask) && s.Sync(ctx, task.TasksPath) == nil { // This server may lag.
-			t, err = taskstore.Load(ctx, s, id, taskstore.Parts{Attempts: 1})
-		}
-		if err == nil {
-			err = use(s, &t)
-		}
-		if err == nil {
+		if err = use(s); err == nil {
 			return nil
 		}
 		if !attempts.IsTemporary(err) && !errors.Is(err, coordinator.ErrSessionLost) || pause.Wait(ctx) != nil {
-			return fmt.Errorf("%s: %w", id, err)
+			return err
 		}
 	}
 }

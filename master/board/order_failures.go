@@ -162,9 +162,19 @@ func (b *Board) BlockedOrderKeys() (r orderkey.Report) {
 		}
 	}
 	for _, u := range oldest {
-		r.Oldest = append(r.Oldest, orderkey.Blocker{Task: u.ID().Short(), Waiting: len(b.order.tasks[u].group.tasks) - 1})
+		e := b.order.tasks[u]
+		r.Oldest = append(r.Oldest, orderkey.Blocker{Task: u.ID().Short(), Waiting: len(e.group.tasks) - 1, InWorkflow: b.inUnfinishedWorkflow(e)})
 	}
 	return r
+}
+
+func (b *Board) inUnfinishedWorkflow(e *orderedTask) bool {
+	u, ok := ParseUnit(string(e.stepOf))
+	if !ok {
+		return false
+	}
+	r := b.units.get(u)
+	return r != nil && r.state != ended
 }
 
 // orderWait returns why a task does not have its order key, or nil.
@@ -179,7 +189,7 @@ func (b *Board) orderWait(u Unit) *orderkey.Wait {
 	case first.unit == u || first.failed && g.isFirstResubmitted():
 		return &orderkey.Wait{}
 	case first.failed:
-		return &orderkey.Wait{Task: string(first.unit.ID()), Status: b.units.get(first.unit).status.String()}
+		return &orderkey.Wait{Task: string(first.unit.ID()), Status: b.units.get(first.unit).status.String(), InWorkflow: b.inUnfinishedWorkflow(first)}
 	default:
 		return &orderkey.Wait{Task: string(first.unit.ID())}
 	}

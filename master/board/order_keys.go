@@ -39,6 +39,7 @@ type orderGroup struct {
 type orderedTask struct {
 	unit      Unit
 	position  task.Seq // the number of the task's first run, so that a resubmission takes that run's place
+	stepOf    task.ID
 	group     *orderGroup
 	index     int  // in group.tasks
 	after     int  // the barrier position after all tasks that may come before this task
@@ -78,7 +79,7 @@ func (b *Board) joinOrder(u Unit, s *task.Spec) *orderedTask {
 	if t.groups[key] == nil {
 		t.groups[key] = &orderGroup{key: key}
 	}
-	e := &orderedTask{unit: u, position: u.Task, group: t.groups[key], continues: continuesOrder(s), after: b.barrierEnd()}
+	e := &orderedTask{unit: u, position: u.Task, stepOf: s.StepOf, group: t.groups[key], continues: continuesOrder(s), after: b.barrierEnd()}
 	if first, ok := cmp.Or(s.RetryRoot, s.RetryOf).Seq(); ok && first.Compare(u.Task) < 0 {
 		e.position = first
 	}

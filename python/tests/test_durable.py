@@ -259,3 +259,13 @@ def test_lost_replies_and_failover(mw_dev, mw_client, queue, path):
             skip_sleep(reader)
             assert reader.result(PATIENCE) == [1, 2, "timeout"]
     assert {route for route, _ in seen} == {"journal", "entries", "messages"}
+
+
+@pytest.mark.parametrize(("key", "target"), [("order 9&", "key=order 9&"), ("mw-outbox-9", "mw-outbox-9")])
+def test_send_to_an_idempotency_key(mw_client, key, target):
+    with pytest.raises(mw.NotFound):
+        mw.send(target, "approval")
+    handle = mw_client.command("true", key=key, queue="unserved", hold=True)
+    mw.send(target, "approval")
+    assert mw_client.request("GET", f"/v1/tasks/{handle.id}/journal")["unread_topics"] == ["approval"]
+    handle.cancel()

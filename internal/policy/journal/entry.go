@@ -164,6 +164,8 @@ func (e *Entry) IsDue(at time.Time) bool { return !e.Until.IsZero() && !at.Befor
 type Listing struct {
 	Entries []Entry `json:"entries"`          // Oldest first.
 	Unread  int     `json:"unread,omitempty"` // The number of messages that the task has not received.
+
+	UnreadTopics []string `json:"unread_topics,omitempty"` // Up to 10 topics of the unread messages.
 }
 
 // A Request stores a step's result, or begins or continues a wait. It has no effect on an entry that is done.

@@ -32,8 +32,10 @@ func Unneeded(steps []FinishedStep, succeeded func(task.ID) bool) map[task.ID]bo
 
 // Conclude returns the final status of a workflow and the attempt record that explains it. The
 // workflow is done if every step is done or unneeded; see [Unneeded]. Otherwise the first failed step
-// decides, then the first cancelled step, and then the first skipped step.
+// decides, then the first cancelled step, and then the first skipped step. A step that stays skipped after a
+// successful retry of its dependency fails the workflow.
 func Conclude(steps []FinishedStep, unneeded map[task.ID]bool) (task.Status, task.Attempt) {
+	all := steps
 	steps = slices.DeleteFunc(slices.Clone(steps), func(s FinishedStep) bool { return s.Status == task.StatusDone || unneeded[s.ID] })
 	if len(steps) == 0 {
 		return task.StatusDone, task.Attempt{Outcome: task.OutcomeDone}
@@ -42,6 +44,11 @@ func Conclude(steps []FinishedStep, unneeded map[task.ID]bool) (task.Status, tas
 	rank := func(s FinishedStep) int { return max(0, slices.Index(severity, s.Status)) }
 	worst := slices.MinFunc(steps, func(a, b FinishedStep) int { return rank(a) - rank(b) })
 	status := severity[rank(worst)]
+	isRetriedCause := func(s FinishedStep) bool { return s.ID == worst.Last.SkippedFor && s.Status == task.StatusDone }
+	if status == task.StatusSkipped && slices.ContainsFunc(all, isRetriedCause) {
+		text := worst.describe() + ` before its dependency was retried; "mw resume" runs it`
+		return task.StatusFailed, task.Attempt{Outcome: task.OutcomeFailed, Error: text}
+	}
 	a := task.Attempt{Outcome: task.Outcome(status), Error: worst.describe(), Stderr: worst.Last.Stderr, StderrBytes: int64(len(worst.Last.Stderr))}
 	if worst.Status == task.StatusFailed {
 		a.Exit = worst.Last.Exit

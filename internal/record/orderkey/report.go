@@ -15,6 +15,8 @@ const (
 type Wait struct {
 	Task   string `json:"task,omitempty"`   // the full ID of the task that has the key; empty while the master loads tasks
 	Status string `json:"status,omitempty"` // the final state of that task, if it has failed
+
+	InWorkflow bool `json:"in_workflow,omitempty"` // see [Blocker]
 }
 
 // MaxListed is the maximum length of [Report].Oldest.
@@ -30,6 +32,19 @@ type Report struct {
 type Blocker struct {
 	Task    string `json:"task"`    // the short ID
 	Waiting int    `json:"waiting"` // the number of later tasks with the key
+
+	InWorkflow bool `json:"in_workflow,omitempty"` // the task is a step of an unfinished workflow
+}
+
+// InWorkflowSuffix ends the pending reason of a task whose blocker is a step of an unfinished workflow.
+const InWorkflowSuffix = " in an unfinished workflow"
+
+// Remedy returns the commands that unblock a key. An unfinished workflow cannot be resumed.
+func Remedy(blocker string, inWorkflow bool) string {
+	if inWorkflow {
+		return "mw retry " + blocker
+	}
+	return fmt.Sprintf("mw resume %s, or mw rm %[1]s", blocker)
 }
 
 // A Problem is a warning for "mw status" and "mw doctor".
@@ -42,7 +57,7 @@ func (r Report) Problems() (problems []Problem) {
 		if i == len(r.Oldest)-1 && r.Blocked > len(r.Oldest) {
 			text += fmt.Sprintf(", one of %d blocked keys", r.Blocked)
 		}
-		problems = append(problems, Problem{b.Task, text, fmt.Sprintf("mw resume %s, or mw rm %[1]s", b.Task)})
+		problems = append(problems, Problem{b.Task, text, Remedy(b.Task, b.InWorkflow)})
 	}
 	return problems
 }

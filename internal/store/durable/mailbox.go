@@ -2,8 +2,10 @@ package durable
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/journal"
@@ -15,6 +17,12 @@ type Message struct {
 	Topic string
 	Key   string // the idempotency key within the task and the topic
 	Value []byte
+}
+
+// A storedMessage is the data of an unread message.
+type storedMessage struct {
+	journal.Content
+	Topic string `json:"topic"`
 }
 
 // ErrFinished means that a message's task has finished.
@@ -53,7 +61,7 @@ func Send(ctx context.Context, s *coordinator.Session, blobs Blobs, to task.ID, 
 		}
 		return commit(ctx, s, append(slices.Concat(wakeOps(to), dirOps(mailbox, unread.Err, spec), dirOps(sent, all.Err, spec)),
 			coordinator.CreateOp(receipt, []byte(digest), coordinator.Persistent),
-			coordinator.CreateOp(mailbox+"/"+journal.MessagePrefix(m.Topic), encode(content), coordinator.Sequential))...)
+			coordinator.CreateOp(mailbox+"/"+journal.MessagePrefix(m.Topic), encode(storedMessage{content, m.Topic}), coordinator.Sequential))...)
 	})
 }
 
@@ -88,4 +96,31 @@ func dirOps(path string, readErr error, spec *task.Spec) []coordinator.Op {
 		return nil
 	}
 	return []coordinator.Op{coordinator.CreateOp(path, encode(head{Root: spec.RetryRoot}), coordinator.Persistent)}
+}
+
+const maxUnreadTopics = 10
+
+// UnreadTopics returns some topics of a mailbox. It reads one message per topic.
+func UnreadTopics(ctx context.Context, s *coordinator.Session, id task.ID) (topics []string, err error) {
+	names, _, err := s.Children(ctx, journal.MailboxPath(id))
+	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+		return nil, err
+	}
+	var samples []string
+	seen := make(map[string]bool)
+	for _, name := range names {
+		hash, _, _ := strings.Cut(name, "-")
+		if !seen[hash] && len(samples) < maxUnreadTopics && !strings.HasPrefix(name, journal.SkipPrefix) {
+			seen[hash], samples = true, append(samples, name)
+		}
+	}
+	all := s.GetEach(ctx, childPaths(journal.MailboxPath(id), samples))
+	for _, got := range all {
+		var m storedMessage
+		if json.Unmarshal(got.Bytes, &m) == nil { // The task may have consumed the message since the listing.
+			topics = append(topics, m.Topic)
+		}
+	}
+	slices.Sort(topics)
+	return topics, readError(all...)
 }

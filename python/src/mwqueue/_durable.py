@@ -11,6 +11,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterator
 from datetime import datetime, timedelta
 from typing import Any, ParamSpec, TypeVar, cast, overload
+from urllib.parse import quote
 
 from ._aio import in_thread
 from ._client import default_client
@@ -100,7 +101,9 @@ async def areceive(topic: str, timeout: Wait | None = None, *, returns: Any = An
 
 
 def send(task: Handle[Any] | str | int, topic: str, value: object = None, *, key: str | None = None) -> None:
-    """Send a message to a task, given its handle or its ID. See `Handle.send`."""
+    """Send a message to a task, given its handle, its ID or "key=K" with its idempotency key. See `Handle.send`."""
+    if isinstance(task, str) and task.startswith(("key=", "mw-outbox-")):  # With an outbox, Django's IDs are keys.
+        task = str(default_client().request("GET", "/v1/keys?key=" + quote(task.removeprefix("key="), safe=""))["id"])
     (task if isinstance(task, Handle) else default_client().attach(task)).send(topic, value, key=key)
 
 

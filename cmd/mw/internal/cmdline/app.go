@@ -59,7 +59,9 @@ func programOf(c *cli.Context) Program { return c.App.Metadata[programKey].(Prog
 // help template, and an environment variable MW_COMMAND_FLAG for each flag.
 func SetUpCommand(c *cli.Command, prefix string) {
 	c.HideHelpCommand = true // "mw submit help" must submit the command "help"
-	c.OnUsageError = OnUsageError
+	if c.OnUsageError == nil {
+		c.OnUsageError = OnUsageError
+	}
 	c.CustomHelpTemplate = CommandHelp
 	prefix += "_" + EnvName(c.Name)
 	for i, f := range c.Flags {

@@ -147,23 +147,14 @@ func apiTLS(c *cli.Context, host string, log zerolog.Logger) (*tls.Config, error
 	return nil, nil
 }
 
-// serveDevAPI starts the HTTP API of "mw dev" with a new administrator token, and stores that token
+// serveDevAPI starts the HTTP API of "mw dev" with an administrator token, and stores that token
 // for the local user until the API stops.
 func serveDevAPI(ctx context.Context, c *cli.Context, servers coordinator.Config, dataDir string, log zerolog.Logger) (login connect.Login, stop func(), err error) {
 	url, stopAPI, err := serveAPI(c, servers, dataDir, log)
 	if url == "" {
 		return login, stopAPI, err
 	}
-	sessions := coordinator.NewClient(servers)
-	defer sessions.Close()
-	tokens, token := auth.Store{Sessions: sessions, Series: "dev"}, auth.Token{Name: "dev", Role: auth.Admin}
-	if u, err := user.Current(); err == nil && task.CheckOwner(u.Username) == nil {
-		token.Owner = u.Username
-	}
-	if err = tokens.RevokeToken(ctx, token.Name); err == nil || errors.Is(err, auth.ErrNoToken) {
-		login.Token, err = tokens.CreateToken(ctx, token)
-	}
-	if err != nil {
+	if login.Token, err = devToken(ctx, servers, dataDir); err != nil {
 		stopAPI()
 		return login, nil, err
 	}
@@ -178,4 +169,32 @@ func serveDevAPI(ctx context.Context, c *cli.Context, servers coordinator.Config
 		}
 		stopAPI()
 	}, nil
+}
+
+// devToken returns the administrator token of "mw dev". The token is kept with the data, so that running workers and
+// clients survive a restart. A missing or revoked token is replaced.
+func devToken(ctx context.Context, servers coordinator.Config, dataDir string) (string, error) {
+	sessions := coordinator.NewClient(servers)
+	defer sessions.Close()
+	path := filepath.Join(dataDir, "dev-token.json")
+	if kept, _ := connect.ReadLogin(path); kept.Token != "" {
+		if _, err := sessions.Session(ctx); err != nil { // The server may still be starting.
+			return "", err
+		}
+		if _, err := auth.NewVerifier(sessions).Verify(ctx, kept.Token); err == nil {
+			return kept.Token, nil
+		}
+	}
+	tokens, token := auth.Store{Sessions: sessions, Series: "dev"}, auth.Token{Name: "dev", Role: auth.Admin}
+	if u, err := user.Current(); err == nil && task.CheckOwner(u.Username) == nil {
+		token.Owner = u.Username
+	}
+	if err := tokens.RevokeToken(ctx, token.Name); err != nil && !errors.Is(err, auth.ErrNoToken) {
+		return "", err
+	}
+	secret, err := tokens.CreateToken(ctx, token)
+	if err != nil {
+		return "", err
+	}
+	return secret, connect.Login{Token: secret}.Save(path)
 }

@@ -83,6 +83,9 @@ func WorkdirHint(spec task.Spec, code int) string {
 		if err != nil || filepath.IsAbs(word) || !info.Mode().IsRegular() {
 			continue
 		}
+		if word == "mw" && code != cmdline.ExitNotFound { // The worker has found its own mw.
+			continue
+		}
 		as := ""
 		if i == 0 && code == cmdline.ExitNotFound && !strings.Contains(word, "/") {
 			as = ", and run it as ./" + word

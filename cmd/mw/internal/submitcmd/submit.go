@@ -185,6 +185,9 @@ func submitTask(c *cli.Context) error {
 	if err := cmp.Or(resolveDependencies(c, client, &spec), script.addSingletonDependencies(c.Context, client, &spec)); err != nil {
 		return err
 	}
+	if err := checkOrderDeadlock(c, client, spec); err != nil {
+		return err
+	}
 	if err := uploadInputs(c, client, &spec, numbers); err != nil {
 		return err
 	}
@@ -228,7 +231,11 @@ func submitTask(c *cli.Context) error {
 		signal.Stop(signals) // The first signal cancels ctx; the second kills the process.
 		return attachAll(c, client, []task.Step{{Name: cmp.Or(spec.Name, spec.Shell, programOf(spec)), Spec: spec}}, ops.WorkflowRef{Steps: []ops.Ref{canceller.Task}})
 	}
-	return attachSubmitted(ctx, signals, canceller, spec, c.Bool("follow"))
+	ref := canceller.Task
+	if err = attachSubmitted(ctx, signals, canceller, spec, c.Bool("follow")); err != nil && ref.Joined && c.IsSet("key") {
+		console.Notef("%s with this key already exists; nothing new was submitted", ref.ID)
+	}
+	return err
 }
 
 // attachSubmitted waits in the foreground for a task that was submitted with spec. A signal may

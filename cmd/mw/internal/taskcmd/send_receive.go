@@ -74,6 +74,7 @@ Examples:
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "timeout", Usage: "wait at most `DURATION`; with 0, do not wait", DefaultText: "no limit"},
 		},
+		OnUsageError: failTaskOnUsageError,
 		Action: func(c *cli.Context) error {
 			var seconds *float64
 			var misuse error

@@ -22,6 +22,7 @@ with 0. Use "mw step" for commands that must not run again.
 
 Examples:
    mw sleep cool-off 30d`,
+		OnUsageError: failTaskOnUsageError,
 		Action: func(c *cli.Context) error {
 			seconds, misuse := parseWait(c.Args().Get(1))
 			if c.NArg() != 2 {

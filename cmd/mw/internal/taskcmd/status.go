@@ -3,6 +3,7 @@ package taskcmd
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -19,6 +20,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/store/outbox"
 	"github.com/mwqueue/mw/jobscript"
+	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -195,7 +197,12 @@ func parseTaskArg(c *cli.Context, arg string) (task.ID, error) {
 // resolveTaskArg looks up a result of parseTaskArg that has the form key=K or ID/STEP.
 func resolveTaskArg(c *cli.Context, client ops.Queue, id task.ID) (task.ID, error) {
 	if key, ok := strings.CutPrefix(string(id), keyPrefix); ok {
-		return client.TaskWithKey(c.Context, key)
+		found, err := client.TaskWithKey(c.Context, key)
+		if errors.Is(err, submit.ErrNoTask) {
+			err = cmdline.WithHint(err, "the key may have been released, or belong to a token owner or a direct client, "+
+				"which have separate keys; for a task from Python or the API, set MW_URL and use its owner's token")
+		}
+		return found, err
 	}
 	if workflow, step, ok := cutStep(string(id)); ok {
 		return ops.FindStep(c.Context, client, workflow, step)
@@ -262,7 +269,7 @@ func printStatus(w io.Writer, t ops.Details, env bool) error {
 	field("schedule", t.Spec.Schedule)
 	field("scheduled", timestampText(t.Spec.ScheduledAt))
 	field("queue", t.Spec.Queue)
-	field("order key", t.Spec.OrderKey)
+	field("order key", orderKeyText(t.Task))
 	field("needs", console.Abbreviate(t.Spec.Needs.String(), 400))
 	field("on", console.Abbreviate(console.FormatPairs(t.Spec.On), 400))
 	field("constraint", console.Abbreviate(t.Spec.Constraint, 400))
@@ -320,6 +327,14 @@ func printStatus(w io.Writer, t ops.Details, env bool) error {
 		field("runs again", fmt.Sprintf("in %s, at %s", console.FormatUntil(t.Again, now), timestampText(t.Again)))
 	}
 	return tw.Flush()
+}
+
+// orderKeyText returns a task's order key. For a failed task, it adds the effect on later tasks.
+func orderKeyText(t ops.Task) string {
+	if t.Spec.OrderKey == "" || t.Group != ops.GroupFailed || t.Spec.OrderContinue || t.Spec.AllowFailure {
+		return t.Spec.OrderKey
+	}
+	return t.Spec.OrderKey + " (a failed task blocks its key until mw resume, mw retry or mw rm)"
 }
 
 func timestampText(t time.Time) string {

@@ -55,7 +55,7 @@ func showCluster(c *cli.Context, client ops.Queue) error {
 	field("workers", workers)
 
 	b := s.Backlog
-	counts := map[string]int{"waiting": b.Waiting, "scheduled": b.Scheduled, "blocked by dependencies": b.Blocked, "held": b.Held}
+	counts := map[string]int{"waiting": b.Waiting, "scheduled": b.Scheduled, "blocked by dependencies or order keys": b.Blocked, "held": b.Held}
 	maps.DeleteFunc(counts, func(_ string, n int) bool { return n == 0 })
 	switch {
 	case b.Counted:

@@ -50,6 +50,9 @@ func printJournal(w io.Writer, l *journal.Listing) error {
 	if l.Unread > 0 {
 		fmt.Fprintf(tw, "\nunread messages: %d\n", l.Unread)
 	}
+	if len(l.UnreadTopics) > 0 {
+		fmt.Fprintf(tw, "unread topics: %s\n", console.Sanitize(strings.Join(l.UnreadTopics, ", ")))
+	}
 	return tw.Flush()
 }
 

@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"flag"
 	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
 	"os/signal"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -36,6 +38,7 @@ name are numbered in the order of the calls. Steps cannot be nested.
 Examples:
    receipt=$(mw step charge -- ./charge.sh 42)
    mw step ship -- ./ship.sh "$receipt"`,
+		OnUsageError: failTaskOnUsageError,
 		Action: func(c *cli.Context) error {
 			argv := c.Args().Tail()
 			if len(argv) > 0 && argv[0] == "--" {
@@ -66,6 +69,9 @@ func runStep(c *cli.Context, j taskJournal, key journal.Key, argv []string) erro
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, &stdout, os.Stderr
 	cmd.Env = append(os.Environ(), parent.StepVariable+"="+e.Key.String())
 	code := stepExitCode(cmd.Run())
+	if cmd.Process == nil && strings.Contains(argv[0], " ") {
+		console.Notef("hint: a step runs without a shell; use: mw step NAME -- sh -c 'COMMAND'")
+	}
 	if c.Context.Err() != nil { // A command that exits with 0 after SIGTERM may not have finished its work.
 		code = cmp.Or(code, 128+int(syscall.SIGTERM))
 	}
@@ -138,6 +144,16 @@ func withJournal(c *cli.Context, misuse error, use func(taskJournal, journal.Key
 		return err
 	}
 	return use(taskJournal{conn}, key)
+}
+
+// failTaskOnUsageError treats an invalid flag like any other misuse; see withJournal.
+func failTaskOnUsageError(c *cli.Context, err error, isSubcommand bool) error {
+	if err = cmdline.OnUsageError(c, err, isSubcommand); err == nil || os.Getenv(reportVariable) == "" {
+		return err
+	}
+	withoutArgs := cli.NewContext(c.App, new(flag.FlagSet), c) // After a parse error, c has no flag set.
+	withoutArgs.Command = c.Command
+	return withJournal(withoutArgs, err, nil)
 }
 
 // call does not return if the attempt has been halted, because the script would continue until the worker kills it.
