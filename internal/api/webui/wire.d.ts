@@ -1073,6 +1073,7 @@ export interface JournalEntry {
 export interface JournalListing {
   "entries": Array<JournalEntry> | null;
   "unread"?: number;
+  "unread_topics"?: Array<string>;
 }
 
 export interface JournalReply {

@@ -1076,6 +1076,7 @@ JournalEntry = TypedDict("JournalEntry", {
 JournalListing = TypedDict("JournalListing", {
     "entries": 'list[JournalEntry] | None',
     "unread": NotRequired['int'],
+    "unread_topics": NotRequired['list[str]'],
 })
 
 JournalReply = TypedDict("JournalReply", {
