@@ -10,7 +10,7 @@ import django
 import pytest
 from django.apps import apps
 from django.core.management import call_command
-from django.db import transaction
+from django.db import connection, transaction
 from django.db.models.functions import Now
 from support import PATIENCE, REPOSITORY, code_blocks, eventually
 
@@ -136,6 +136,27 @@ def test_poison_row_blocks_only_its_order_key(rows, queue):
     rows.filter(failed=True).delete()
     outbox.flush()
     assert numbers(queue) == [0, 2, 1]
+
+
+def test_a_round_does_not_read_the_waiting_rows(rows, queue):
+    from mwqueue.outbox import _relay, _table
+
+    costs, instructions = [], []
+    for numbers_added in range(50), range(50, 1000):
+        with transaction.atomic():
+            for n in numbers_added:
+                outbox.enqueue(note.options(queue=queue, order_key=queue).prepare(n))
+        _relay.relay_batch("default")
+        assert rows.filter(parked=False).count() == 1
+        with contextlib.ExitStack() as stack:
+            if connection.vendor == "sqlite":
+                connection.connection.set_progress_handler(lambda: instructions.append(1), 1)
+                stack.callback(connection.connection.set_progress_handler, None, 0)
+            _relay.relay_batch("default")
+            _table.unpark_stranded("default")
+        costs.append(len(instructions))
+        instructions.clear()
+    assert numbers(queue) == [0, 1, 2, 3] and costs[1] <= 2 * costs[0]
 
 
 def test_rejected_token_only_postpones(rows, mw_dev):

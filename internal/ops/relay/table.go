@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/mwqueue/mw/task"
@@ -25,16 +26,18 @@ const (
 		claim        TEXT NOT NULL DEFAULT '',
 		sent_at      BIGINT,
 		prior_holder TEXT NOT NULL DEFAULT '',
+		parked       BOOLEAN NOT NULL DEFAULT FALSE,
 		failed       BOOLEAN NOT NULL DEFAULT FALSE,
 		error        TEXT NOT NULL DEFAULT '')`
-	createDueIndex   = `CREATE INDEX IF NOT EXISTS {table}_due ON {table} (due_at, id) WHERE NOT failed`
-	createOrderIndex = `CREATE INDEX IF NOT EXISTS {table}_order ON {table} (order_key, id)`
-	checkColumns     = `SELECT id, task, order_key, due_at, claim, sent_at, prior_holder, failed, error FROM {table} LIMIT 0`
+	createDueIndex    = `CREATE INDEX IF NOT EXISTS {table}_due ON {table} (due_at, id) WHERE NOT failed AND NOT parked`
+	createParkedIndex = `CREATE INDEX IF NOT EXISTS {table}_parked ON {table} (order_key) WHERE parked`
+	createOrderIndex  = `CREATE INDEX IF NOT EXISTS {table}_order ON {table} (order_key, id)`
+	checkColumns      = `SELECT id, task, order_key, due_at, claim, sent_at, prior_holder, parked, failed, error FROM {table} LIMIT 0`
 
 	insertRow = `INSERT INTO {table} (task, order_key, due_at) VALUES ($1, $2, {now})`
-	selectDue = `SELECT id FROM {table} AS r WHERE NOT failed AND due_at <= {now} AND (order_key = '' OR
-		id = (SELECT MIN(id) FROM {table} WHERE order_key = r.order_key))`
-	claimRows = `WITH due AS MATERIALIZED (` + selectDue + ` ORDER BY due_at, id LIMIT $1 {lock})
+	dueRows   = ` FROM {table} AS r WHERE NOT failed AND NOT parked AND due_at <= {now}`
+	isFirst   = `(order_key = '' OR id = (SELECT MIN(id) FROM {table} WHERE order_key = r.order_key))`
+	claimRows = `WITH due AS MATERIALIZED (SELECT id` + dueRows + ` AND ` + isFirst + ` ORDER BY due_at, id LIMIT $1 {lock})
 		UPDATE {table} SET claim = $2, due_at = {now} + $3 WHERE id IN (SELECT id FROM due)
 		RETURNING id, task, order_key, {now} - sent_at, prior_holder`
 	markSent   = `UPDATE {table} SET sent_at = {now}, prior_holder = $1 WHERE id = $2 AND claim = $3`
@@ -62,6 +65,8 @@ type Table struct {
 	db      *sql.DB
 	dialect *strings.Replacer
 	keyFor  time.Duration
+
+	lastUnpark atomic.Pointer[time.Time]
 }
 
 // Open creates the table if it does not exist. Generated idempotency keys get the lifetime keyFor.
@@ -78,11 +83,11 @@ func Open(ctx context.Context, db *sql.DB, name string, keyFor time.Duration) (*
 	if err != nil {
 		return nil, err
 	}
-	t := &Table{db, strings.NewReplacer(append([]string{"{table}", name}, dialect...)...), keyFor}
+	t := &Table{db: db, dialect: strings.NewReplacer(append([]string{"{table}", name}, dialect...)...), keyFor: keyFor}
 	check := func() error { return t.execAll(ctx, checkColumns) }
 	// The first check needs no privilege to create tables. The second check covers a race with another process.
 	if check() != nil {
-		if err := t.execAll(ctx, createTable, checkColumns, createDueIndex, createOrderIndex); err != nil && check() != nil {
+		if err := t.execAll(ctx, createTable, checkColumns, createDueIndex, createParkedIndex, createOrderIndex); err != nil && check() != nil {
 			return nil, fmt.Errorf("create the table %s: %w", name, err)
 		}
 	}
@@ -172,8 +177,7 @@ func (r *row) hasOwnKey() bool { return !strings.HasPrefix(r.spec.Key, keyPrefix
 
 // claim leases the next rows. Only the oldest row of each order key is due.
 func (t *Table) claim(ctx context.Context) (claimed []*row, err error) {
-	var anyDue bool // an idle relay must not take SQLite's write lock
-	if err := t.db.QueryRowContext(ctx, t.dialect.Replace("SELECT EXISTS ("+selectDue+")")).Scan(&anyDue); !anyDue {
+	if anyDue, err := t.prepareClaim(ctx); !anyDue || err != nil {
 		return nil, err
 	}
 	claim := rand.Text()
@@ -230,12 +234,16 @@ func (t *Table) markSent(ctx context.Context, rows []*row) error {
 // settle deletes the delivered rows, and releases the other rows with their errors.
 func (t *Table) settle(ctx context.Context, rows []*row) error {
 	return inTransaction(ctx, t.db, rows, func(tx *sql.Tx, r *row) error {
+		endsTurn := r.err == nil || r.failed && (r.spec.OrderContinue || strings.HasPrefix(r.orderKey, "key:"))
+		if endsTurn && r.orderKey != "" {
+			if _, err := tx.ExecContext(ctx, t.dialect.Replace(unparkNext), r.orderKey, r.id); err != nil {
+				return err
+			}
+			r.orderKey = ""
+		}
 		if r.err == nil {
 			_, err := tx.ExecContext(ctx, t.dialect.Replace(deleteRow), r.id)
 			return err
-		}
-		if r.failed && (r.spec.OrderContinue || strings.HasPrefix(r.orderKey, "key:")) {
-			r.orderKey = ""
 		}
 		text := strings.ToValidUTF8(strings.ReplaceAll(r.err.Error(), "\x00", ""), "?")
 		_, err := tx.ExecContext(ctx, t.dialect.Replace(releaseRow),

@@ -93,6 +93,7 @@ func TestOutbox(t *testing.T) {
 		defer db.Close()
 		cases := map[string]func(fixture){
 			"killed relays": tasksEqualCommittedRows, "late relay": lateRelayDoesNotDuplicate, "poison": poisonBlocksOnlyItsOrderKey,
+			"parking": waitingRowsAreParked,
 			"poison without a token": func(f fixture) {
 				f.client = must(mw.Open(mw.ClientConfig{Servers: l.servers, Access: "none"}))
 				f.Cleanup(func() { _ = f.client.Close() })
@@ -235,6 +236,24 @@ func poisonBlocksOnlyItsOrderKey(f fixture) {
 	must(f.db.Exec("DELETE FROM mw_outbox WHERE failed"))
 	f.awaitRows("TRUE", 0)
 	f.expect(0, 1, 2)
+}
+
+func waitingRowsAreParked(f fixture) {
+	var all []int
+	for n := range 100 {
+		f.commit(n, ordered(f.kind.Name(), false))
+		all = append(all, n)
+	}
+	must(f.db.Exec("UPDATE mw_outbox SET failed = TRUE WHERE id = 1"))
+	f.commit(100)
+	f.startRelays()
+	f.awaitRows("NOT parked", 1)
+	f.expect(100)
+	must(f.db.Exec("DELETE FROM mw_outbox WHERE id <= 2"))
+	f.awaitRows("TRUE", 0)
+	if got := f.expect(append(all[2:], 100)...); !slices.IsSorted(got[1:]) {
+		f.Errorf("the tasks were submitted as %v", got)
+	}
 }
 
 func slowTransactionIsNotSkipped(f fixture) {

@@ -27,7 +27,9 @@ def flush(*, using: str = "default") -> None:
     """Submit the rows that are due, for tests. Raises `mwqueue.Error` if any of them stays in the table."""
     from .._errors import Error
     from ._relay import relay_batch
+    from ._table import unpark_stranded
 
+    unpark_stranded(using)
     while rows := relay_batch(using):
         if errors := [f"outbox row {row.id}: {row.error}" for row in rows if row.error]:
             raise Error("; ".join(errors))

@@ -28,8 +28,12 @@ _FINAL_STATUSES = (400, 403, 404, 409, 410, 413, 422)
 
 def run(using: str, is_stopped: Callable[[], bool]) -> None:
     """Relay rows until `is_stopped` returns true."""
+    next_unpark = time.monotonic()
     while not is_stopped():
         try:
+            if time.monotonic() >= next_unpark:
+                _table.unpark_stranded(using)
+                next_unpark = time.monotonic() + _table.RETRY_DELAY
             if all(row.error for row in relay_batch(using)):
                 time.sleep(_POLL_INTERVAL)
         except db.Error as error:

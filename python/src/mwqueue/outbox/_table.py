@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 from datetime import timedelta
+from typing import Any
 
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
@@ -21,6 +22,14 @@ from .models import Row
 
 RETRY_DELAY = 2.0
 _BATCH_ROWS = 64
+_PARK_ROWS = 10_000
+
+# internal/ops/relay/parking.go explains parked and stranded rows.
+_STRANDED = """WITH RECURSIVE waiting (name) AS (
+    SELECT MIN(order_key) FROM {0} WHERE parked UNION ALL
+    SELECT (SELECT MIN(order_key) FROM {0} WHERE parked AND order_key > name) FROM waiting WHERE name IS NOT NULL),
+heads (head) AS (SELECT (SELECT MIN(id) FROM {0} WHERE order_key = name) FROM waiting WHERE name IS NOT NULL)
+SELECT head FROM heads WHERE (SELECT parked FROM {0} WHERE id = head)"""
 
 
 def insert(request: Document, using: str, backend: str = "") -> str:
@@ -51,16 +60,42 @@ def claim(using: str) -> list[Row]:
     """Lease the next rows. Only the oldest row of each order key is due. A row's `age` is the time since `sent_at`."""
     rows, token = Row.objects.using(using), os.urandom(16).hex()
     oldest = rows.filter(order_key=OuterRef("order_key")).order_by("id").values("id")[:1]
-    due = rows.filter(Q(order_key="") | Q(id=Subquery(oldest)), failed=False, due_at__lte=Now())
-    if not due.exists():  # An idle relay must not take SQLite's write lock.
-        return []
-    batch = due.order_by("due_at", "id").select_for_update(skip_locked=True).values_list("id", flat=True)[:_BATCH_ROWS]
-    if connections[using].vendor == "sqlite":  # SQLite does not wait for the write lock after a read in a transaction.
-        batch = list(batch)
-    with transaction.atomic(using):
-        ids = list(batch)
-        due.filter(id__in=ids).update(claim=token, due_at=Now() + timedelta(seconds=LEASE))
+    is_first = Q(order_key="") | Q(id=Subquery(oldest))
+    due = rows.filter(failed=False, parked=False, due_at__lte=Now()).order_by("due_at", "id")
+    if not (front := list(due.values_list("id", flat=True)[:_BATCH_ROWS])):
+        return []  # An idle relay must not take SQLite's write lock.
+    must_park = rows.filter(~is_first, id__in=front).exists()
+    while must_park:
+        must_park = len(_update_first(due.filter(~is_first), _PARK_ROWS, parked=True)) == _PARK_ROWS
+    ids = _update_first(due.filter(is_first), _BATCH_ROWS, claim=token, due_at=Now() + timedelta(seconds=LEASE))
     return list(rows.filter(id__in=ids, claim=token).annotate(age=Now() - F("sent_at")).order_by("id"))
+
+
+def _update_first(rows: Any, count: int, **fields: object) -> list[int]:
+    """Update the first unlocked rows of a query, and return their IDs. SQLite skips a row that has just changed."""
+    batch = rows.select_for_update(skip_locked=True).values_list("id", flat=True)[:count]
+    if connections[rows.db].vendor == "sqlite":  # It does not wait for the write lock after a read in a transaction.
+        batch = list(batch)
+    with transaction.atomic(rows.db):
+        ids = list(batch)
+        rows.filter(id__in=ids).update(**fields)
+    return ids
+
+
+def unpark_stranded(using: str) -> None:
+    """Release the parked rows that have no predecessor."""
+    with connections[using].cursor() as cursor:
+        cursor.execute(_STRANDED.format(Row._meta.db_table))
+        ids = [head for (head,) in cursor.fetchmany(_PARK_ROWS)]
+    Row.objects.using(using).filter(id__in=ids).update(parked=False)
+
+
+def _unpark_next(using: str, row: Row) -> None:
+    """Release the successor of a row, which must still have its order key in the table."""
+    rows = Row.objects.using(using)
+    order_key = rows.filter(id=row.id).exclude(order_key="").values("order_key")[:1]
+    successor = rows.filter(order_key=Subquery(order_key), id__gt=row.id).order_by("id").values("id")[:1]
+    rows.filter(id=Subquery(successor)).update(parked=False)
 
 
 def mark_sent(using: str, rows: Sequence[Row]) -> None:
@@ -74,16 +109,23 @@ def mark_sent(using: str, rows: Sequence[Row]) -> None:
 
 
 def delete(using: str, rows: Sequence[Row]) -> None:
-    Row.objects.using(using).filter(id__in=[row.id for row in rows]).delete()
+    with transaction.atomic(using):
+        for row in rows:
+            if row.order_key:
+                _unpark_next(using, row)
+        Row.objects.using(using).filter(id__in=[row.id for row in rows]).delete()
 
 
 def release(using: str, row: Row, *, was_refused: bool) -> None:
     """Store a row's error. If `was_refused` is true, its submit had no effect."""
-    Row.objects.using(using).filter(id=row.id, claim=row.claim).update(
-        claim="",
-        due_at=Now() + timedelta(seconds=RETRY_DELAY),
-        failed=row.failed,
-        error=row.error.replace("\0", ""),
-        order_key=row.order_key,
-        sent_at=None if was_refused else F("sent_at"),
-    )
+    with transaction.atomic(using):
+        if row.failed and not row.order_key:
+            _unpark_next(using, row)
+        Row.objects.using(using).filter(id=row.id, claim=row.claim).update(
+            claim="",
+            due_at=Now() + timedelta(seconds=RETRY_DELAY),
+            failed=row.failed,
+            error=row.error.replace("\0", ""),
+            order_key=row.order_key,
+            sent_at=None if was_refused else F("sent_at"),
+        )

@@ -16,12 +16,16 @@ class Row(models.Model):  # type: ignore[misc]
     claim = models.TextField(default="")
     sent_at = models.DateTimeField(null=True)  # the start of a submit that may have taken effect
     prior_holder = models.TextField(default="")  # the task that had the key before that submit
+    parked = models.BooleanField(default=False)  # the row waits behind another row with its order key
     failed = models.BooleanField(default=False)
     error = models.TextField(default="")
 
     class Meta:
         db_table = "mwqueue_outbox"
         indexes = (
-            models.Index(fields=["due_at", "id"], condition=models.Q(failed=False), name="mwqueue_outbox_due"),
+            models.Index(
+                fields=["due_at", "id"], condition=models.Q(failed=False, parked=False), name="mwqueue_outbox_due"
+            ),
+            models.Index(fields=["order_key"], condition=models.Q(parked=True), name="mwqueue_outbox_parked"),
             models.Index(fields=["order_key", "id"], name="mwqueue_outbox_order"),
         )

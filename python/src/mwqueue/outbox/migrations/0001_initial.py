@@ -19,13 +19,19 @@ class Migration(migrations.Migration):  # type: ignore[misc]
                 ("claim", models.TextField(default="")),
                 ("sent_at", models.DateTimeField(null=True)),
                 ("prior_holder", models.TextField(default="")),
+                ("parked", models.BooleanField(default=False)),
                 ("failed", models.BooleanField(default=False)),
                 ("error", models.TextField(default="")),
             ],
             options={
                 "db_table": "mwqueue_outbox",
                 "indexes": [
-                    models.Index(fields=["due_at", "id"], condition=models.Q(failed=False), name="mwqueue_outbox_due"),
+                    models.Index(
+                        fields=["due_at", "id"],
+                        condition=models.Q(failed=False, parked=False),
+                        name="mwqueue_outbox_due",
+                    ),
+                    models.Index(fields=["order_key"], condition=models.Q(parked=True), name="mwqueue_outbox_parked"),
                     models.Index(fields=["order_key", "id"], name="mwqueue_outbox_order"),
                 ],
             },
