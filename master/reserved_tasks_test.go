@@ -2,6 +2,7 @@ package master_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -89,5 +90,18 @@ func TestKeysLastForTheirRequestedLifetime(t *testing.T) {
 		time.Sleep(time.Minute)
 		q.keeps("after both lifetimes")
 		q.admits(backlog.Task{ReservesKey: true}, true)
+	})
+}
+
+func TestOneOwnerCannotUseTheWholeBudget(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		q.finished(`{"shell":%q,"owner":"alice","key":"a","key_for":"2m"}`, strings.Repeat("x", 32_000))
+		q.master(inMemory, retainAlmostNothing, func(c *master.Config) { c.ReserveBytes = 40_000 })
+		time.Sleep(time.Minute)
+		q.admits(backlog.Task{Owner: "alice", ReservesKey: true}, false)
+		q.admits(backlog.Task{Owner: "alice", IsChild: true}, true)
+		q.admits(backlog.Task{Owner: "bob", ReservesKey: true}, true)
+		time.Sleep(2 * time.Minute)
+		q.admits(backlog.Task{Owner: "alice", ReservesKey: true}, true)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"time"
+	"unique"
 
 	limits "github.com/mwqueue/mw/internal/record/backlog"
 	"github.com/mwqueue/mw/task"
@@ -17,6 +18,7 @@ import (
 type reservedTasks struct {
 	maxBytes int64 // per scope; see Limits.ReserveBytes
 	used     reservedUsage
+	byOwner  map[limits.Scope]limits.Usage
 	tasks    map[Unit]reservedTask
 
 	// The entries of these lists may be stale.
@@ -32,6 +34,7 @@ type reservedUsage struct{ children, keys limits.Usage }
 
 type reservedTask struct {
 	since   int64 // see endedUnit
+	owner   unique.Handle[string]
 	bytes   int32
 	isChild bool
 }
@@ -44,9 +47,11 @@ func (rt *retention) reserve(m Move) {
 	s := &rt.reserved
 	if s.tasks == nil {
 		s.tasks, s.byAncestor, s.byExpiry = map[Unit]reservedTask{}, map[task.Seq][]Unit{}, map[int64][]Unit{}
+		s.byOwner = map[limits.Scope]limits.Usage{}
 	}
 	s.forget(m.Unit)
 	t := reservedTask{since: m.Ended.UnixMilli(), bytes: int32(min(m.KeptBytes, 1<<30)), isChild: m.ReservedUntil == 0}
+	t.owner = unique.Make(m.ReservedFor)
 	s.tasks[m.Unit] = t
 	s.count(t, 1)
 	switch ancestor := rt.units.get(m.Because); {
@@ -63,11 +68,15 @@ func (rt *retention) reserve(m Move) {
 }
 
 func (s *reservedTasks) count(t reservedTask, sign int64) {
-	used := &s.used.keys
+	used, share := &s.used.keys, limits.Scope{Kind: limits.KindKeys, Name: t.owner.Value()}
 	if t.isChild {
-		used = &s.used.children
+		used, share.Kind = &s.used.children, limits.KindChildren
 	}
-	*used = used.Plus(limits.Usage{Tasks: sign, Bytes: sign * int64(t.bytes)})
+	change := limits.Usage{Tasks: sign, Bytes: sign * int64(t.bytes)}
+	*used = used.Plus(change)
+	if s.byOwner[share] = s.byOwner[share].Plus(change); s.byOwner[share].Tasks == 0 {
+		delete(s.byOwner, share)
+	}
 }
 
 func (s *reservedTasks) forget(u Unit) {
@@ -109,17 +118,27 @@ func (rt *retention) releaseReserved() {
 	c.wakeAt(c.now) // the next round publishes the lower usage
 }
 
-// scopes returns the usage and the limit of both kinds of reservation.
-func (s *reservedTasks) scopes() [2]limits.Entry {
+// ownerLimit returns the part of each budget that one owner can use.
+func (s *reservedTasks) ownerLimit() limits.Usage {
+	return limits.Usage{Bytes: s.maxBytes - s.maxBytes/4}
+}
+
+// scopes returns the usage and the limit of both kinds of reservation, and of the owners that are near their limit.
+func (s *reservedTasks) scopes() []limits.Entry {
 	limit := limits.Usage{Bytes: s.maxBytes}
-	return [...]limits.Entry{
+	all := []limits.Entry{
 		{Scope: limits.Scope{Kind: limits.KindChildren}, Limit: limit, Used: s.used.children},
 		{Scope: limits.Scope{Kind: limits.KindKeys}, Limit: limit, Used: s.used.keys},
 	}
+	for share, used := range s.byOwner {
+		if e := (limits.Entry{Scope: share, Limit: s.ownerLimit(), Used: used}); share.Name != "" && e.IsHigh() {
+			all = append(all, e)
+		}
+	}
+	return all
 }
 
-// isHigh reports whether clients need the usage of either kind.
+// isHigh reports whether clients may need the usage of any scope.
 func (s *reservedTasks) isHigh() bool {
-	scopes := s.scopes()
-	return scopes[0].IsHigh() || scopes[1].IsHigh()
+	return limits.Entry{Limit: s.ownerLimit(), Used: limits.Usage{Bytes: max(s.used.children.Bytes, s.used.keys.Bytes)}}.IsHigh()
 }

@@ -66,6 +66,7 @@ type Move struct {
 	// Reserved is set in a Retire move with the result Kept if no limit applies to the task. The task stays until
 	// ReservedUntil, in Unix seconds on ZooKeeper's clock. If that is 0, it stays until the ancestor in Because ends.
 	ReservedUntil int64
+	ReservedFor   string // the task's owner
 	Reserved      bool
 
 	// Needed is set in the first move from [Board.Outgoing]. It lists the finished arrays that must keep

@@ -25,6 +25,7 @@ type finished struct {
 	children   []string // names of the children to delete, with the status last
 	key        keys.Task
 	lineage    lineage
+	owner      string
 	charges    []charge
 	isArray    bool
 	hasKeyNode bool    // see [task.HasKeyNode]
@@ -132,7 +133,7 @@ func (h *History) readTask(ctx context.Context, f *finished, spec, attempt coord
 	}
 	parsed, _ := task.ParseSpec(data) // an unparsable spec has no key
 	f.key, f.isArray = keys.Task{ID: id, Key: parsed.Key, Data: data, Stat: stat}, parsed.Array != nil
-	f.hasKeyNode, f.lineage = task.HasKeyNode(parsed.Key), lineageOf(&parsed)
+	f.hasKeyNode, f.lineage, f.owner = task.HasKeyNode(parsed.Key), lineageOf(&parsed), parsed.Owner
 	if f.workflow = parsed.StepOf; parsed.Workflow != nil {
 		f.workflow = id
 	}

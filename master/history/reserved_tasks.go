@@ -68,7 +68,7 @@ func (h *History) keepReserved(ctx context.Context, tasks []*finished, out []boa
 		default:
 			return false
 		}
-		move.Reserved, move.Ended, move.KeptBytes = true, t.record.Ended, t.bytes
+		move.Reserved, move.ReservedFor, move.Ended, move.KeptBytes = true, t.owner, t.record.Ended, t.bytes
 		if t.isArray {
 			move.KeptBytes = len(t.key.Data) + h.sizeOf(ctx, t)
 		}

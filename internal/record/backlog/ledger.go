@@ -107,11 +107,16 @@ func addUsage(usage map[Scope]Usage, t Task) {
 	for _, scope := range ScopesOf(t) {
 		add(scope)
 	}
+	reserve := func(kind string) {
+		if add(Scope{Kind: kind}); t.Owner != "" {
+			add(Scope{kind, t.Owner})
+		}
+	}
 	if t.IsChild {
-		add(Scope{Kind: KindChildren})
+		reserve(KindChildren)
 	}
 	if t.ReservesKey {
-		add(Scope{Kind: KindKeys})
+		reserve(KindKeys)
 	}
 }
 

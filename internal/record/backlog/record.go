@@ -39,7 +39,7 @@ const (
 	KindQueue   = "queue"
 	KindOwner   = "owner"
 
-	// These scopes count finished tasks that the master must not evict.
+	// These scopes count finished tasks that the master must not evict. With a name, they are one owner's share.
 	KindChildren = "children" // the descendants of unfinished tasks
 	KindKeys     = "keys"     // tasks whose idempotency keys have a requested lifetime
 )
@@ -58,6 +58,9 @@ func (s Scope) ReservationRemedy() string {
 
 // String returns the scope as a noun phrase, such as "queue nightly".
 func (s Scope) String() string {
+	if s.IsReservation() && s.Name != "" {
+		return s.Name + "'s share of " + Scope{Kind: s.Kind}.String()
+	}
 	switch s.Kind {
 	case KindCluster:
 		return "the cluster"
