@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/internal/policy/journal"
@@ -36,8 +37,10 @@ const Forever time.Duration = math.MaxInt64
 // result, Step returns it without calling the function. The ctx parameter must be a handler's context.
 //
 // Steps are matched by name. Calls with the same name are numbered, so concurrent steps need different names. A step
-// runs again if the worker dies before the result is stored. A failed step runs again too, unless the handler has
-// repeated that name until it succeeded: then a replay gets an error with the same text.
+// runs again if the worker dies before the result is stored.
+//
+// If the handler continues after a failed step, a replay gets an error with the same text. [errors.Is] compares that
+// error by its text, and [errors.As] does not match it. If the handler returns the error, a retry runs the step again.
 //
 // If the result cannot be stored, the attempt fails. Steps cannot be nested, and an [Array] element cannot have steps.
 func Step[T any](ctx context.Context, name string, run func(context.Context) (T, error)) (zero T, _ error) {
@@ -49,8 +52,8 @@ func Step[T any](ctx context.Context, name string, run func(context.Context) (T,
 	if err != nil || e.Done {
 		return decodeEntry[T](e, err)
 	}
-	if e.Failed > 0 {
-		return zero, errors.New(e.Error)
+	if e.Failed {
+		return zero, replayedError(e.Error)
 	}
 	inner := parent.With(context.WithValue(ctx, inStepKey{}, true), parent.InStep(parent.From(ctx), e.Key.String()))
 	result, err := run(inner)
@@ -63,6 +66,17 @@ func Step[T any](ctx context.Context, name string, run func(context.Context) (T,
 		return zero, journalError(j.Abort(e.Key, journal.Refusef("result: %v", err)))
 	}
 	return decodeEntry[T](j.Finish(ctx, e.Key, value))
+}
+
+// A replayedError is the stored text of a step's error.
+type replayedError string
+
+func (e replayedError) Error() string { return string(e) }
+
+// Is reports whether the target's text is one of the parts that wrapping or joining has combined.
+func (e replayedError) Is(target error) bool {
+	parts := func(text string) string { return ": " + strings.ReplaceAll(text, "\n", ": ") + ": " }
+	return strings.Contains(parts(string(e)), parts(target.Error()))
 }
 
 // Sleep suspends a task without occupying a slot or using up a retry. The first call stores the wake time. Sleep

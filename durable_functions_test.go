@@ -136,6 +136,52 @@ func TestDurableRetryLoopDoesNotRepeatItsSuccess(t *testing.T) {
 	}, func(d *durableTest) { d.expect(time.Hour, "[busy busy <nil> <nil> 3]") })
 }
 
+// fallbackHandler returns the steps that have run. Both "charge" and "ship" fail once, with the same error.
+func fallbackHandler() func(context.Context, mw.None) (string, error) {
+	declined, ran := errors.New("declined"), new(atomic.Value)
+	ran.Store("")
+	return func(ctx context.Context, _ mw.None) (string, error) {
+		step := func(name string, failsOnce bool) error {
+			_, err := mw.Step(ctx, name, func(context.Context) (_ mw.None, err error) {
+				earlier := ran.Load().(string)
+				if ran.Store(earlier + name + " "); failsOnce && !strings.Contains(earlier, name) {
+					err = fmt.Errorf("bank: %w", declined)
+				}
+				return mw.None{}, err
+			})
+			return err
+		}
+		if err := step("charge", true); !errors.Is(err, declined) {
+			return fmt.Sprint("charge: ", err), nil
+		}
+		_ = step("invoice", false)
+		if err := step("ship", true); err != nil {
+			return "", errors.Join(err, step("alert", false), mw.Sleep(ctx, "nap", time.Millisecond))
+		}
+		return ran.Load().(string), nil
+	}
+}
+
+const fallbackSteps = "charge invoice ship alert ship "
+
+func TestDurableCaughtFailureIsReplayedUnlessItFailsTheAttempt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mux, kind := mw.NewMux(), mw.Define[mw.None, string]("fallback")
+		kind.Handle(mux, fallbackHandler())
+		submitted := orPanic(kind.Submit(t.Context(), mwtest.New(t, mux).Client(), mw.None{}, mw.Retry(1, mw.Backoff{})))
+		if got, err := submitted.Wait(t.Context()); got != fallbackSteps {
+			t.Errorf("got %q, %v", got, err)
+		}
+	})
+}
+
+func TestLongDurableCaughtFailureOnARemoteWorker(t *testing.T) {
+	c, mux, kind := newAPICluster(t), mw.NewMux(), mw.Define[mw.None, string]("fallback")
+	kind.Handle(mux, fallbackHandler())
+	c.work(c.login("w", auth.Worker), mux)
+	c.expect(fallbackSteps)(orPanic(kind.Submit(ctx, c.login("alice", auth.User), mw.None{}, mw.Retry(1, mw.Backoff{}))).Wait(ctx))
+}
+
 func TestDurableMonthIsSkipped(t *testing.T) {
 	const month = 30 * 24 * time.Hour
 	testDurable(t, func(_ *durableTest, ctx context.Context) []any {

@@ -76,7 +76,7 @@ func (l *leader) takeWakeups(ctx context.Context) error {
 
 // sweepJournals deletes the journals of removed tasks until the term ends.
 func (l *leader) sweepJournals() {
-	sweeper := durable.Sweeper{Session: l.s, Term: l.term}
+	sweeper := durable.Sweeper{Session: l.s, Term: l.term, MaxBytes: l.m.cfg.HistoryBytes}
 	for ctx := l.term.Context(); ctx.Err() == nil; _ = ctxtime.Sleep(ctx, journalSweepInterval) {
 		n, err := sweeper.Sweep(ctx)
 		if l.m.counters.journals.Store(int64(n)); err != nil && ctx.Err() == nil {

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"strconv"
 	"strings"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -41,9 +42,12 @@ func (j journalStore) Apply(ctx context.Context, r journal.Request) (reply journ
 	return reply, err
 }
 
-// recordJournal overrides the outcome of an attempt that its journal has halted. The cause parameter is the reason
-// why the worker has stopped the attempt, or nil.
+// recordJournal reopens the steps that have failed an attempt, and overrides the outcome of an attempt that its journal
+// has halted. The cause parameter is the reason why the worker has stopped the attempt, or nil.
 func (a *attempt) recordJournal(cause error, r *task.Attempt) {
+	if r.Outcome != task.OutcomeDone {
+		a.parent.ReopenSteps(journal.Ending{Error: r.Error, ExitCode: strconv.Itoa(r.Exit), Stopped: cause != nil || r.Signal != ""})
+	}
 	state := a.parent.JournalState()
 	if state.Masked {
 		const warning = "a step's result contained the value of a secret, which was replaced with " + mask.Replacement

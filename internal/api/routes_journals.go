@@ -52,7 +52,7 @@ type JournalRequest struct {
 type EntryRequest struct {
 	Job string `json:"job"` // The job's ID.
 	journal.Key
-	journal.Failures
+	journal.Failure
 	Value   Result   `json:"value,omitempty" doc:"A step's result: text, bytes in base64, or any other JSON value. At most 16 MiB."`
 	Seconds *float64 `json:"seconds,omitempty" doc:"The duration of a sleep, or the optional timeout of a receive."`
 }

@@ -196,3 +196,34 @@ def ignore_refusal(path: Path, case):
         with contextlib.suppress(Exception):
             return mw.sleep("pause", 1) if case == "sleep" else mw.step("charge", charge)
     return "done"
+
+
+def fail_once(path, name):
+    if path.read_text().count(name) == 0:
+        note(path, name)
+        raise Declined(status=402)
+    note(path, name)
+
+
+@mw.task(retries=1, backoff="1ms")
+def fallback(path: Path):
+    try:
+        mw.step("charge", fail_once, path, "charge")
+    except Declined:
+        mw.step("invoice", note, path, "invoice")
+    try:
+        mw.step("ship", fail_once, path, "ship")
+    except Declined:
+        mw.step("alert", note, path, "alert")
+        mw.sleep("pause", "1h")
+        raise
+
+
+@mw.task(retries=1, backoff="1ms")
+async def give_up(path: Path):
+    for number in "012":
+        try:
+            return await mw.astep("charge", asyncio.to_thread, fail_once, path, number)
+        except Declined:
+            await mw.asleep("backoff", "1h")
+    raise RuntimeError("gave up")

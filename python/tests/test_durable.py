@@ -99,6 +99,20 @@ def test_a_retry_loop_replays_its_exceptions(client, path):
     assert effects(path) == ["0", "1", "2"]
 
 
+def test_a_caught_failure_is_replayed_unless_it_fails_the_attempt(client, path):
+    skip_sleep(handle := tasks.fallback.submit(path))
+    handle.result(PATIENCE)
+    assert path.read_text().split() == ["charge", "invoice", "ship", "alert", "ship"]
+
+
+def test_a_retry_loop_with_sleeps_repeats_no_call_until_it_gives_up(client, path):
+    handle = tasks.give_up.submit(path)
+    for _ in range(3):
+        skip_sleep(handle)
+    handle.result(PATIENCE)
+    assert effects(path) == ["0", "1", "2", "2"]
+
+
 def test_a_retry_repeats_only_the_failed_step(client, path):
     tasks.flaky.submit(path).result(PATIENCE)
     assert effects(path) == ["first", "second", "second"]

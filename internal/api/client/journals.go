@@ -33,6 +33,6 @@ func (c *Client) LoadJournal(ctx context.Context, instance, job string) ([]journ
 
 // WriteEntry performs one step, sleep or receive of a remote worker's job.
 func (c *Client) WriteEntry(ctx context.Context, instance, job string, r journal.Request) (journal.Reply, error) {
-	in := api.EntryRequest{Job: job, Key: r.Key, Failures: r.Failures, Value: r.Value, Seconds: r.Seconds}
+	in := api.EntryRequest{Job: job, Key: r.Key, Failure: r.Failure, Value: r.Value, Seconds: r.Seconds}
 	return call(ctx, c, api.WriteEntry, named(instance, in))
 }

@@ -28,7 +28,7 @@ func (w *Worker) LoadJournal(ctx context.Context, job string) (l journal.Listing
 func (w *Worker) WriteEntry(ctx context.Context, in api.EntryRequest) (reply journal.Reply, err error) {
 	writer, err := w.journalOf(ctx, in.Job)
 	if err == nil {
-		reply, err = writer.Apply(ctx, w.s, journal.Request{Key: in.Key, Failures: in.Failures, Value: in.Value, Seconds: in.Seconds})
+		reply, err = writer.Apply(ctx, w.s, journal.Request{Key: in.Key, Failure: in.Failure, Value: in.Value, Seconds: in.Seconds})
 	}
 	if err != nil {
 		return reply, err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/client"
+	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/policy/parent"
 	"github.com/mwqueue/mw/internal/syntax/mask"
 	"github.com/mwqueue/mw/task"
@@ -131,6 +132,8 @@ func (j *Job) run(ctx context.Context) api.JobReport {
 	<-done
 	if halt := attempt.JournalState().Halt; halt != nil {
 		r = haltReport(halt)
+	} else if r.Outcome != "done" {
+		attempt.ReopenSteps(journal.Ending{Error: r.Error, Stopped: ctx.Err() != nil})
 	}
 	if cause := context.Cause(ctx); cause != nil && r.Outcome != "done" {
 		outcomes := map[error]string{ErrTimedOut: overdue, ErrCancelled: "cancelled", ErrStopping: "interrupted", ErrLost: "interrupted"}

@@ -125,11 +125,12 @@ export interface EndedTask {
 
 export interface EntryRequest {
   "error"?: string;
-  "failed"?: number;
+  "failed"?: boolean;
   "job": string;
   "kind": "step" | "sleep" | "receive";
   "n": number;
   "name": string;
+  "rerun"?: boolean;
   "seconds"?: number;
   "value"?: any;
 }
@@ -1060,11 +1061,12 @@ export interface JournalEntry {
   "bytes"?: number;
   "done": boolean;
   "error"?: string;
-  "failed"?: number;
+  "failed"?: boolean;
   "kind": "step" | "sleep" | "receive";
   "masked"?: boolean;
   "n": number;
   "name": string;
+  "rerun"?: boolean;
   "timed_out"?: boolean;
   "until"?: string;
   "value"?: string | Record<string, any>;
@@ -1083,11 +1085,12 @@ export interface JournalReply {
   "bytes"?: number;
   "done": boolean;
   "error"?: string;
-  "failed"?: number;
+  "failed"?: boolean;
   "kind": "step" | "sleep" | "receive";
   "masked"?: boolean;
   "n": number;
   "name": string;
+  "rerun"?: boolean;
   "retry_after"?: number;
   "timed_out"?: boolean;
   "until"?: string;

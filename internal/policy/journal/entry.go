@@ -139,19 +139,19 @@ type Content struct {
 	Masked bool      `json:"masked,omitempty"` // The value of a secret was replaced.
 }
 
-// Failures describes the failed calls that directly precede a step of the same name. A replay does not run them.
-// Otherwise, a retry loop would repeat the work that its last call has stored.
-type Failures struct {
-	Failed int    `json:"failed,omitempty"` // How many calls with this name failed directly before this step.
-	Error  string `json:"error,omitempty"`  // The error of the last of those calls.
+// A Failure describes a step that has failed. Its entry is not done, so a result can replace it.
+type Failure struct {
+	Failed bool   `json:"failed,omitempty"` // The step has failed. A replay repeats the error instead of running the step.
+	Error  string `json:"error,omitempty"`  // The error of the failed step.
+	Rerun  bool   `json:"rerun,omitempty"`  // The failed step runs again, because it has also failed the attempt.
 }
 
 // An Entry is the stored state of one call.
 type Entry struct {
 	Key
 	Content
-	Failures
-	Done     bool      `json:"done"`                // False while the task sleeps, or waits for a message.
+	Failure
+	Done     bool      `json:"done"`                // False for a failed step, and while the task sleeps or waits for a message.
 	TimedOut bool      `json:"timed_out,omitempty"` // No message arrived before the deadline.
 	At       time.Time `json:"at,omitzero"`         // When the entry was last written, in server time.
 	Until    time.Time `json:"until,omitzero"`      // The deadline of a sleep or a receive, in server time.
@@ -168,10 +168,10 @@ type Listing struct {
 	UnreadTopics []string `json:"unread_topics,omitempty"` // Up to 10 topics of the unread messages.
 }
 
-// A Request stores a step's result, or begins or continues a wait. It has no effect on an entry that is done.
+// A Request stores a step's outcome, or begins or continues a wait. It has no effect on an entry that is done.
 type Request struct {
 	Key
-	Failures
+	Failure
 	Value   []byte
 	Seconds *float64 // the duration of a sleep, or the optional timeout of a receive
 }
@@ -185,10 +185,10 @@ func (r *Request) Check() error {
 		return Refusef("a sleep needs a duration in seconds")
 	case r.Seconds != nil && *r.Seconds > MaxWait.Seconds():
 		return Refusef("a sleep or a timeout can be at most 100 years")
-	case r.Failed < 0 || r.Failed >= r.N:
-		return Refusef("failed is %d, but must be from 0 to n-1", r.Failed)
-	case r.Kind != Step && len(r.Value)+r.Failed > 0:
-		return Refusef("only a step has a value and failures")
+	case r.Rerun && !r.Failed, r.Failed && len(r.Value) > 0:
+		return Refusef("a step has either a value or failed, and rerun needs failed")
+	case r.Kind != Step && (len(r.Value) > 0 || r.Failed):
+		return Refusef("only a step has a value or a failure")
 	}
 	return nil
 }
@@ -196,7 +196,7 @@ func (r *Request) Check() error {
 // A Reply is the result of a [Request].
 type Reply struct {
 	Entry
-	Awaits     string  `json:"awaits,omitempty"`      // Set unless the entry is done. The job must stop, and report this text.
+	Awaits     string  `json:"awaits,omitempty"`      // Set for a wait that is not done. The job must stop, and report this text.
 	RetryAfter float64 `json:"retry_after,omitempty"` // The delay for that report, in seconds.
 }
 

@@ -48,8 +48,8 @@ func (h *Halt) Record(r *task.Attempt) {
 
 // State is the part of a [Run] that a worker passes to its next program. Fields may only be added.
 type State struct {
-	Counts map[string]int      // the calls so far, by kind and name
-	Failed map[string]Failures // by the key of the call that follows the failures
+	Counts map[string]int // the calls so far, by kind and name
+	Trail  trail
 	Halt   *Halt
 	Masked bool // a step's result contained a secret
 }
@@ -59,9 +59,8 @@ type State struct {
 type Run struct {
 	store Store
 
-	loading chan struct{} // capacity 1; held while the two maps are filled
+	loading chan struct{} // capacity 1; held while the journal is loaded, or failures are stored
 	stored  map[Key]*Entry
-	retried map[string][]*Entry // the steps with failures, by name
 
 	mu    sync.Mutex
 	state State
@@ -69,27 +68,25 @@ type Run struct {
 
 // NewRun returns the Run of an attempt. Unless isReplay is true, the journal is known to be empty.
 func NewRun(s Store, isReplay bool) *Run {
-	r := &Run{store: s, loading: make(chan struct{}, 1), state: State{Counts: map[string]int{}, Failed: map[string]Failures{}}}
+	r := &Run{store: s, loading: make(chan struct{}, 1), state: State{Counts: map[string]int{}}}
 	if !isReplay {
 		r.stored = map[Key]*Entry{}
 	}
 	return r
 }
 
-// Begin starts a step. If the entry is done, it has the stored result. If it has failures instead, the call fails as it
+// Begin starts a step. If the entry is done, it has the stored result. If it has failed instead, the call fails as it
 // did in an earlier attempt. Otherwise, the caller runs the step, and calls [Run.Finish] or [Run.Fail].
 func (r *Run) Begin(ctx context.Context, name string) (Entry, error) {
 	key, err := r.next(ctx, Step, name)
 	if err != nil {
 		return Entry{}, err
 	}
-	if r.stored[key] != nil {
+	if e := r.stored[key]; e != nil && e.Done {
 		return r.replayOrApply(ctx, Request{Key: key})
-	}
-	for _, later := range r.retried[name] {
-		if later.N-later.Failed <= key.N && key.N < later.N {
-			return Entry{Key: key, Failures: later.Failures}, nil
-		}
+	} else if e != nil && !e.Rerun {
+		r.Fail(key, e.Error)
+		return *e, nil
 	}
 	return Entry{Key: key}, nil
 }
@@ -108,10 +105,7 @@ func (r *Run) Finish(ctx context.Context, key Key, value []byte) (Entry, error) 
 		_ = ctxtime.Sleep(patient, finishGrace)
 		cancel(context.Cause(ctx))
 	})()
-	r.mu.Lock()
-	failures := r.state.Failed[key.String()]
-	r.mu.Unlock()
-	return r.apply(patient, Request{Key: key, Value: value, Failures: failures})
+	return r.apply(patient, Request{Key: key, Value: value})
 }
 
 // CheckSize returns an error if a value is too large.
@@ -120,16 +114,6 @@ func CheckSize(n int) error {
 		return Refusef("the value exceeds %d MiB: store the data elsewhere and pass its location", MaxValue>>20)
 	}
 	return nil
-}
-
-// Fail notes that a step has failed. See [Failures].
-func (r *Run) Fail(key Key, reason string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	earlier := r.state.Failed[key.String()].Failed
-	delete(r.state.Failed, key.String())
-	key.N++
-	r.state.Failed[key.String()] = Failures{earlier + 1, reason}
 }
 
 // Await performs a sleep or a receive. It returns an entry that is done, or suspends the attempt.
@@ -141,10 +125,11 @@ func (r *Run) Await(ctx context.Context, kind, name string, seconds *float64) (E
 	return r.replayOrApply(ctx, Request{Key: key, Seconds: seconds})
 }
 
-// next counts a call, and loads the journal if necessary.
+// next counts a call, loads the journal if necessary, and stores the failures that the function has caught.
 func (r *Run) next(ctx context.Context, kind, name string) (Key, error) {
 	r.mu.Lock()
 	r.state.Counts[kind+":"+name]++
+	r.state.Trail.Calls++
 	key, halt := Key{kind, name, r.state.Counts[kind+":"+name]}, r.state.Halt
 	r.mu.Unlock()
 	if halt != nil {
@@ -156,7 +141,7 @@ func (r *Run) next(ctx context.Context, kind, name string) (Key, error) {
 	if err := r.load(ctx); err != nil {
 		return key, r.Abort(key, err)
 	}
-	return key, nil
+	return key, r.storeFailures(ctx)
 }
 
 func (r *Run) load(ctx context.Context) error {
@@ -169,12 +154,9 @@ func (r *Run) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.stored, r.retried = make(map[Key]*Entry, len(entries)), map[string][]*Entry{}
+	r.stored = make(map[Key]*Entry, len(entries))
 	for i := range entries {
-		e := &entries[i]
-		if r.stored[e.Key] = e; e.Failed > 0 {
-			r.retried[e.Name] = append(r.retried[e.Name], e)
-		}
+		r.stored[entries[i].Key] = &entries[i]
 	}
 	return nil
 }
@@ -201,6 +183,7 @@ func (r *Run) deliver(e Entry) Entry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.state.Masked = r.state.Masked || e.Masked
+	r.state.Trail.complete(e.Key)
 	return e
 }
 
@@ -224,13 +207,13 @@ func (r *Run) State() State {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.state
-	s.Counts, s.Failed = maps.Clone(s.Counts), maps.Clone(s.Failed)
+	s.Counts, s.Trail = maps.Clone(s.Counts), s.Trail.clone()
 	return s
 }
 
 // Restore continues a new Run from the result of [Run.State].
 func (r *Run) Restore(s State) {
 	maps.Copy(r.state.Counts, s.Counts)
-	maps.Copy(r.state.Failed, s.Failed)
+	r.state.Trail = s.Trail.clone()
 	r.state.Halt, r.state.Masked = s.Halt, s.Masked
 }

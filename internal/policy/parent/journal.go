@@ -47,6 +47,17 @@ func (a *Attempt) JournalState() journal.State {
 	return a.durable.run.State()
 }
 
+// ReopenSteps calls [journal.Run.Reopen]. It does nothing for a nil Attempt, and if the journal is unused.
+func (a *Attempt) ReopenSteps(end journal.Ending) {
+	if a == nil {
+		return
+	}
+	a.mu.Lock()
+	run := a.durable.run
+	a.mu.Unlock()
+	run.Reopen(end)
+}
+
 // KillOnHalt sets the command that is killed when the journal halts the attempt. A script can ignore an exit code or
 // trap a signal, and its exit traps must not run for a sleep.
 func (a *Attempt) KillOnHalt(command Killer) {

@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -32,6 +33,15 @@ var ErrFinished = errors.New("the task has finished")
 // task has finished.
 func Send(ctx context.Context, s *coordinator.Session, blobs Blobs, to task.ID, spec *task.Spec, m Message) error {
 	id := journal.Of(to, spec)
+	if id != to { // After concurrent resumes, the message must wake the task that holds the journal.
+		got := s.GetEach(ctx, []string{journal.Path(id)})[0]
+		h := parseHead(got)
+		if isHeld, err := h.isHeldByOther(ctx, s, to); isHeld {
+			to = h.Holder
+		} else if err := cmp.Or(readError(got), err); err != nil {
+			return err
+		}
+	}
 	mailbox, sent := journal.MailboxPath(id), journal.SentPath+"/"+string(id)
 	receipt, digest := sent+"/"+journal.Hash(m.Topic+"\n"+m.Key), journal.Hash(string(m.Value))
 	return retryConflicts(func() error {

@@ -30,6 +30,23 @@ type head struct {
 	Root    task.ID `json:"root,omitempty"` // see [task.Spec].RetryRoot
 	Entries int     `json:"entries,omitempty"`
 	Bytes   int     `json:"bytes,omitempty"`
+	Holder  task.ID `json:"holder,omitempty"`  // the resumed task that last wrote the journal
+	Evicted bool    `json:"evicted,omitempty"` // see [Sweeper].MaxBytes
+}
+
+// isHeldByOther reports whether the journal belongs to an unfinished task other than id.
+func (h head) isHeldByOther(ctx context.Context, s *coordinator.Session, id task.ID) (bool, error) {
+	if _, ok := h.Holder.Seq(); !ok || h.Holder == id {
+		return false, nil
+	}
+	got := s.ReadEach(ctx, []coordinator.Read{coordinator.ReadExists(task.StatusPath(h.Holder)), coordinator.ReadExists(task.Path(h.Holder))})
+	return errors.Is(got[0].Err, coordinator.ErrNoNode) && got[1].Err == nil, readError(got...)
+}
+
+// parseHead treats a missing or damaged head as empty.
+func parseHead(got coordinator.Got) (h head) {
+	_ = json.Unmarshal(got.Bytes, &h)
+	return h
 }
 
 // A record is the stored form of an entry. Its times come from the znode, so only the servers' clock matters.

@@ -13,13 +13,18 @@ import (
 )
 
 // A Sweeper deletes the journals and messages of tasks that cannot be resumed: deleted tasks, and successful tasks in
-// the history. The history's byte limit does not cover journals.
+// the history.
 type Sweeper struct {
 	Session *coordinator.Session
 	Term    *coordinator.Term
 
+	// MaxBytes limits the journals and unread messages that only tasks in the history can continue. 0 means no limit.
+	MaxBytes int
+	idle     map[task.ID]idleJournal // the journals that counted in the last sweep
+
 	// A task must be missing in two consecutive sweeps, because the retry index lags behind a resume.
 	missing map[task.ID]bool
+	spared  map[task.ID]bool          // the missing tasks whose journals a retry may continue
 	blocks  map[task.Seq]*archivedSet // saves the reads of unchanged history blocks
 }
 
@@ -47,13 +52,18 @@ func (w *Sweeper) Sweep(ctx context.Context) (journals int, err error) {
 	if err := readError(dirs...); err != nil || len(missing) == 0 {
 		return journals, err
 	}
-	if err := w.dropNeeded(ctx, missing); err != nil {
+	live, _, err := w.Session.Children(ctx, task.TasksPath)
+	if err != nil {
+		return journals, err
+	}
+	slices.Sort(live)
+	if err := w.dropNeeded(ctx, missing, live); err != nil {
 		return journals, err
 	}
 	earlier := w.missing
-	w.missing = missing
+	w.missing, w.spared = missing, make(map[task.ID]bool)
 	for i, dir := range dirs {
-		gone := slices.DeleteFunc(dir.Names, func(name string) bool { return !missing[task.ID(name)] || !earlier[task.ID(name)] })
+		gone := slices.DeleteFunc(slices.Clone(dir.Names), func(name string) bool { return !missing[task.ID(name)] || !earlier[task.ID(name)] })
 		if taskDirs[i] == journal.SentPath { // A sender may repeat its message in a much later replay.
 			gone = slices.DeleteFunc(gone, w.isArchived)
 		}
@@ -61,15 +71,12 @@ func (w *Sweeper) Sweep(ctx context.Context) (journals int, err error) {
 			err = cmp.Or(w.deleteUnlessResumed(ctx, taskDirs[i], some), err)
 		}
 	}
-	return journals, err
+	return journals, cmp.Or(err, w.enforceBudget(ctx, slices.Concat(dirs[0].Names, dirs[1].Names), live))
 }
 
-// dropNeeded removes the tasks that need their journals. It reads the history last, because tasks only move there.
-func (w *Sweeper) dropNeeded(ctx context.Context, ids map[task.ID]bool) error {
-	live, _, err := w.Session.Children(ctx, task.TasksPath)
-	if err != nil {
-		return err
-	}
+// dropNeeded removes the tasks that need their journals. The caller lists the live tasks before the history is read,
+// because tasks only move there.
+func (w *Sweeper) dropNeeded(ctx context.Context, ids map[task.ID]bool, live []string) (err error) {
 	for _, name := range live {
 		delete(ids, task.ID(name))
 	}
@@ -132,6 +139,8 @@ func (w *Sweeper) deleteUnlessResumed(ctx context.Context, dir string, names []s
 	for i, path := range paths {
 		if retries, children := got[2*i], got[2*i+1]; retries.Err != nil && children.Err == nil {
 			garbage = append(append(garbage, childPaths(path, children.Names)...), path)
+		} else if retries.Err == nil {
+			w.spared[task.ID(names[i])] = true
 		}
 	}
 	return Delete(ctx, w.Term, garbage)

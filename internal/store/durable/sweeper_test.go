@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -32,4 +33,40 @@ func TestSweepKeepsArchivedJournalOnlyForAResume(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSweepEvictsIdleJournalsAboveTheBudget(t *testing.T) {
+	withTask(t, func(f *fixture) {
+		ctx, block, value := f.Context(), task.ParseHistory(0, nil), strings.Repeat("x", 3000)
+		f.step(f.assign(), 1, value, nil)
+		must(0, Send(ctx, f.s, nil, testTask, new(task.Spec), Message{Topic: "t", Key: "k", Value: []byte(value)}))
+		block.Add(task.Finished{ID: testTask, Status: task.StatusFailed})
+		if _, exists, err := f.s.Exists(ctx, task.HistoryPath); !must(exists, err) {
+			f.create(task.HistoryPath)
+		}
+		must(f.s.Create(ctx, task.HistoryBlockPath(0), block.Encode(), coordinator.Persistent))
+		sweeper := Sweeper{Session: f.s, Term: must(f.s.Campaign(ctx, "master:1"))}
+		expect := func(budget, want int) {
+			f.Helper()
+			sweeper.MaxBytes = budget
+			for range 3 {
+				must(sweeper.Sweep(ctx))
+			}
+			if l := must(List(ctx, f.s, testTask)); len(l.Entries) != want || l.Unread != want {
+				f.Errorf("%d entries and %d messages, want %d of each", len(l.Entries), l.Unread, want)
+			}
+		}
+		expect(1, 1) // The task is still in /tasks.
+		must(0, f.s.Delete(ctx, task.Path(testTask), coordinator.AnyVersion))
+		expect(10_000, 1)
+
+		waiting, links := f.resume("task-0000000001").Task, task.RetriesPath+"/"+string(testTask)
+		f.create(task.RetriesPath, links, links+"/"+string(waiting))
+		expect(1, 1)
+		must(0, f.s.Delete(ctx, task.Path(waiting), coordinator.AnyVersion))
+		expect(5000, 0)
+		if _, err := f.resume("task-0000000002").Load(ctx, f.s); err == nil || !strings.Contains(err.Error(), "--history-bytes") {
+			f.Errorf("resume after the eviction: %v", err)
+		}
+	})
 }

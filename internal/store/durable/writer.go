@@ -93,29 +93,33 @@ func (w *Writer) Apply(ctx context.Context, s *coordinator.Session, r journal.Re
 	return reply, err
 }
 
-// storeStep stores a step's result, unless the step has a result already.
+// storeStep stores a step's result or failure, unless the step has a result already.
 func (w *Writer) storeStep(ctx context.Context, s *coordinator.Session, r journal.Request) (journal.Entry, error) {
 	value := w.Mask.Bytes(r.Value)
 	content, err := newContent(ctx, w.Blobs, w.id, value)
 	if err != nil {
 		return journal.Entry{}, err
 	}
-	next := record{Entry: journal.Entry{Key: r.Key, Content: content, Failures: r.Failures, Done: true}}
+	next := record{Entry: journal.Entry{Key: r.Key, Content: content, Failure: r.Failure, Done: !r.Failed}}
 	next.Masked, next.Error = !bytes.Equal(value, r.Value), w.Mask.Excerpt(r.Error)
 	next.Error = next.Error[:min(len(next.Error), journal.MaxError)]
 	data := encode(next)
 	err = w.transact(func() error {
+		var old []byte
 		if _, full := w.grown(1, len(data)); !w.isKnown || full != nil {
 			got, _, err := w.read(ctx, s, coordinator.ReadData(journal.EntryPath(w.id, r.Key)))
 			if err != nil {
 				return err
 			}
 			if got[0].Err == nil {
-				next, err = parseRecord(got[0])
-				return err
+				if stored, err := parseRecord(got[0]); err != nil || stored.Done {
+					next = stored
+					return err
+				}
+				old = got[0].Bytes
 			}
 		}
-		return w.put(ctx, s, r.Key, nil, data)
+		return w.put(ctx, s, r.Key, old, data)
 	})
 	if next.Blob != "" && next.Blob == content.Blob {
 		next.Value = value
@@ -187,7 +191,22 @@ func (w *Writer) read(ctx context.Context, s *coordinator.Session, more ...coord
 		w.version = got[0].Stat.Version
 		_ = json.Unmarshal(got[0].Bytes, &w.head) // A damaged head only resets the limits.
 	}
-	return got[2:], got[0].Stat.Mtime, nil
+	err := w.checkHead(ctx, s)
+	w.isKnown = w.isKnown && err == nil
+	return got[2:], got[0].Stat.Mtime, err
+}
+
+// checkHead returns an error if the task must not continue the journal. Concurrent resumes create several tasks with
+// one journal. The first writer holds the journal until it finishes.
+func (w *Writer) checkHead(ctx context.Context, s *coordinator.Session) error {
+	if w.head.Evicted {
+		return journal.Refusef(`the journal was deleted to stay within "mw master --history-bytes"; "mw retry" runs all steps again`)
+	}
+	isHeld, err := w.head.isHeldByOther(ctx, s, w.Task)
+	if isHeld {
+		return journal.Refusef("%s was resumed twice, and %s continues its steps: follow that task instead", w.id, w.head.Holder)
+	}
+	return err
 }
 
 // grown returns the head of a larger journal, or an error if that journal exceeds a limit.
@@ -215,7 +234,9 @@ func (w *Writer) put(ctx context.Context, s *coordinator.Session, k journal.Key,
 
 // write commits operations under the attempt's fence.
 func (w *Writer) write(ctx context.Context, s *coordinator.Session, h head, ops ...coordinator.Op) error {
-	h.Root = w.Spec.RetryRoot
+	if h.Root = w.Spec.RetryRoot; w.Task != w.id {
+		h.Holder = w.Task
+	}
 	data := encode(h)
 	advance := coordinator.SetOp(journal.Path(w.id), data, w.version)
 	if w.version < 0 {

@@ -152,3 +152,31 @@ func TestSweepKeepsJournalWhileARetryExists(t *testing.T) {
 		expect(0)
 	})
 }
+
+// resume starts a new task with the journal of testTask.
+func (f *fixture) resume(id task.ID) *Writer {
+	f.create(task.Path(id), task.AssignmentPath("w", id))
+	stat, _, err := f.s.Exists(f.Context(), task.AssignmentPath("w", id))
+	spec := &task.Spec{Journal: testTask, RetryRoot: testTask}
+	return NewWriter(Attempt{id, spec, "w", must(stat, err).Czxid, mask.New(nil), noBlobs{}}, false)
+}
+
+func TestOnlyOneOfTwoResumesUsesTheJournal(t *testing.T) {
+	withTask(t, func(f *fixture) {
+		ctx, first, second := f.Context(), f.resume("task-0000000001"), f.resume("task-0000000002")
+		must(second.Load(ctx, f.s))
+		f.step(second, 1, "", nil)
+		if _, err := first.Load(ctx, f.s); !errors.Is(err, journal.ErrRefused) {
+			f.Errorf("the other task has loaded the journal: %v", err)
+		}
+		f.step(first, 2, "", journal.ErrRefused)
+		must(0, Send(ctx, f.s, nil, first.Task, first.Spec, Message{Topic: "t", Key: "k"}))
+		if names, _, err := f.s.Children(ctx, journal.WakeupsPath); !strings.HasPrefix(must(names, err)[0], string(second.Task)) {
+			f.Errorf("the message wakes %v", names)
+		}
+		f.create(task.StatusPath(second.Task))
+		if entries := must(first.Load(ctx, f.s)); len(entries) != 1 {
+			f.Errorf("after the holder has finished, the entries are %v", entries)
+		}
+	})
+}

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import concurrent.futures
 import contextlib
 import inspect
 import time
@@ -18,6 +20,7 @@ from ._output import Output, captured
 from ._parent import running_parent
 
 _MAX_RESULT = 64 << 20
+_REOPEN_TIMEOUT = 5.0  # After a timeout, the next attempt repeats the failure, and reopens its steps then.
 
 
 class FailedWithResult(Exception):
@@ -52,6 +55,7 @@ class Attempt:
             with self._scope():
                 result = self._encode(self._handler.call(self._job))
         except BaseException as error:
+            concurrent.futures.wait(self._journal.reopen(error), _REOPEN_TIMEOUT)
             return self.failure(error)
         return self._success(result)
 
@@ -64,6 +68,8 @@ class Attempt:
                 with self._scope():
                     result = self._encode(await self._handler.call(self._job))
         except BaseException as error:
+            if requests := self._journal.reopen(error):
+                await asyncio.wait([asyncio.wrap_future(each) for each in requests], timeout=_REOPEN_TIMEOUT)
             return self.failure(error)
         return self._success(result)
 

@@ -36,18 +36,19 @@ def step(name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwar
     """Return the stored result of a step, or call the function and store its result.
 
     The result is always decoded from its stored form. Declare its classes in the function's return
-    annotation. A step that raises an exception runs again in the next attempt.
+    annotation. If the task catches the step's exception and continues, a replay raises it again.
+    If the exception fails the attempt, the step runs again in the next attempt.
     """
     hint = _checked_hint(function)
     journal, key = _begin("step", name)
     if key in journal.entries:
         reply = block_on(journal.record(key, {}))
     else:
-        with _running(journal, key) as fields:
+        with _running(journal, key):
             if inspect.iscoroutine(value := function(*args, **kwargs)):
                 value.close()
                 raise TypeError(f"the step {name!r} returned a coroutine; use await mwqueue.astep(...)")
-            reply = block_on(journal.record(key, {**fields, "value": encode_step(journal, name, value, hint)}))
+            reply = block_on(journal.record(key, {"value": encode_step(journal, name, value, hint)}))
     return cast(T, decode_step(_accept(journal, reply), hint))
 
 
@@ -58,11 +59,11 @@ async def astep(name: str, function: Callable[P, Awaitable[T]], /, *args: P.args
     if key in journal.entries:
         reply = await asyncio.wrap_future(journal.record(key, {}))
     else:
-        with _running(journal, key) as fields:
+        with _running(journal, key):
             value: Any = function(*args, **kwargs)
             value = await value if inspect.isawaitable(value) else value
             encoded = encode_step(journal, name, value, hint)
-            reply = await asyncio.wrap_future(journal.record(key, {**fields, "value": encoded}))
+            reply = await asyncio.wrap_future(journal.record(key, {"value": encoded}))
     return cast(T, decode_step(_accept(journal, reply), hint))
 
 
@@ -121,6 +122,8 @@ def _begin(kind: str, name: str) -> tuple[Journal, Key]:
     key = journal.next_key(kind, name)
     if loading := journal.load():
         journal.index(block_on(loading))
+    for storing in journal.store_failures():
+        journal.accept(block_on(storing))
     _check(journal)
     return journal, key
 
@@ -130,6 +133,8 @@ async def _abegin(kind: str, name: str) -> tuple[Journal, Key]:
     key = journal.next_key(kind, name)  # before any await, so that concurrent calls are numbered as they start
     if loading := journal.load():
         journal.index(await asyncio.wrap_future(loading))
+    for storing in journal.store_failures():
+        journal.accept(await asyncio.wrap_future(storing))
     await _acheck(journal)
     return journal, key
 
@@ -149,16 +154,17 @@ async def _acheck(journal: Journal) -> None:
 
 
 @contextlib.contextmanager
-def _running(journal: Journal, key: Key) -> Iterator[Document]:
+def _running(journal: Journal, key: Key) -> Iterator[None]:
     if key in journal.errors:
-        raise decode_error(journal.errors[key])
-    with journal.running(key) as fields:
+        journal.note_failure(key, replayed := decode_error(journal.errors[key]), journal.errors[key])
+        raise replayed
+    with journal.running(key):
         try:
-            yield fields
+            yield
         except (Exception, asyncio.CancelledError) as error:
             # A task that continues after a cancelled step has used asyncio.timeout or asyncio.wait_for.
             seen = error if isinstance(error, Exception) else TimeoutError()
-            journal.note_failure(key, fields, encode_error(seen, Output(current_job().secrets.values()).sanitize))
+            journal.note_failure(key, error, encode_error(seen, Output(current_job().secrets.values()).sanitize))
             raise
 
 

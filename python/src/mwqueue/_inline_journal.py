@@ -32,7 +32,11 @@ class InlineJournal:
         if self._at_most_once and body["kind"] != "step":
             return {"refused": f"an at-most-once task cannot {body['kind']}, because it would run again"}
         awaits = "{kind}:{name}#{n}".format_map(body)
-        entry = self.entries.setdefault(awaits, {**body, "done": body["kind"] == "step"})
+        entry = self.entries.setdefault(awaits, {**body, "done": False})
+        if body["kind"] == "step":
+            if not entry["done"]:
+                self.entries[awaits] = {**body, "done": not body.get("failed")}
+            return self.entries[awaits]
         if not entry["done"] and self.has_message_for(awaits):
             entry |= {"done": True, "value": self._unread[entry["name"]].popleft()}
         elif not entry["done"] and entry.get("seconds") == 0:

@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from ._errors import Permanent, Stopped, Suspended
 from ._http import Document
+from ._journal_failures import FailedStep, Trail
 from ._options import format_duration
 
 Exchange = Callable[[str, Document], Future[Document]]
@@ -66,9 +67,11 @@ class Journal:
         self._is_loaded = not job.get("replay") and job["attempt"] == 1  # A 1.1.0 master does not set replay.
         self._refusal: Permanent | None = None
         self._running_steps: set[Future[Document]] = set()
-        self._failures: dict[Key, Document] = {}  # the fields for the entry that follows a failed call
+        self._trail = Trail()
+        self._unstored: list[FailedStep] = []
+        self._storing: list[Future[Document]] = []  # the requests that store failures
         self.entries: dict[Key, Document] = {}
-        self.errors: dict[Key, str] = {}  # the calls that had failed before a stored step
+        self.errors: dict[Key, str] = {}  # the failures that this attempt replays
         self.report: Document | None = None
         """Set if the attempt is suspended or stale. It overrides whatever the function returns or raises."""
 
@@ -81,6 +84,7 @@ class Journal:
             raise self.refuse(f"the elements of a job array cannot call {kind}; submit separate tasks with submit_all")
         with self._lock:
             self._calls[kind, name] += 1
+            self._trail.calls += 1
             return Key(kind, name, self._calls[kind, name])
 
     def effect_key(self, request: str) -> str:
@@ -105,9 +109,10 @@ class Journal:
                 return
             for entry in self.accept(reply)["entries"] or ():
                 key = Key(entry["kind"], entry["name"], entry["n"])
-                self.entries[key] = entry
-                for n in range(key.n - entry.get("failed", 0), key.n):
-                    self.errors[key._replace(n=n)] = entry.get("error", "")
+                if not entry.get("failed"):
+                    self.entries[key] = entry
+                elif not entry.get("rerun"):
+                    self.errors[key] = entry.get("error", "")
             self._is_loaded, self._loading = True, None
 
     def record(self, key: Key, fields: Document) -> Future[Document]:
@@ -118,7 +123,7 @@ class Journal:
         return self._exchange("entries", key._asdict() | fields)
 
     def accept(self, reply: Document) -> Document:
-        """Return a reply, or raise its error. An entry that is not done suspends the attempt."""
+        """Return a reply, or raise its error. A wait that is not done suspends the attempt."""
         if "refused" in reply:
             raise self.refuse(reply["refused"])
         if "stale" in reply:
@@ -127,6 +132,9 @@ class Journal:
         if reply.get("awaits") and not self.report:
             delay = format_duration(max(0, reply.get("retry_after", 0)))
             self.report = {"outcome": "snoozed", "awaits": reply["awaits"], "retry_after": delay}
+        if reply.get("done"):
+            with self._lock:
+                self._trail.complete(reply)
         return reply
 
     def refuse(self, reason: str) -> Permanent:
@@ -147,21 +155,40 @@ class Journal:
             return list(self._running_steps) if self.report else []
 
     @contextlib.contextmanager
-    def running(self, key: Key) -> Iterator[Document]:
-        """Mark a step as running, and yield its entry's fields for the failed calls directly before it."""
+    def running(self, key: Key) -> Iterator[None]:
+        """Mark a step as running."""
         finished = new_future()
         with self._lock:
             self.raise_if_ended()
             self._running_steps.add(finished)
         token = running_step.set(key)
         try:
-            yield self._failures.get(key._replace(n=key.n - 1), {})
+            yield
         finally:
             with self._lock:
                 self._running_steps.remove(finished)
             finished.set_result({})
             running_step.reset(token)
 
-    def note_failure(self, key: Key, earlier: Document, error: str) -> None:
-        """Remember a failed call. `earlier` is the value that `running` has yielded."""
-        self._failures[key] = {"failed": earlier.get("failed", 0) + 1, "error": error}
+    def note_failure(self, key: Key, error: BaseException, text: str) -> None:
+        """Remember a failed call. It is stored when the task continues with another call."""
+        with self._lock:
+            self._trail.failures.append(failure := FailedStep(key.name, key.n, error, text, self._trail.calls))
+            if key not in self.errors:
+                self._unstored.append(failure)
+
+    def store_failures(self) -> list[Future[Document]]:
+        """Return the requests that must finish before the next call. Pass their replies to `accept`."""
+        with self._lock:
+            if self.report or self._refusal:
+                return []
+            self._storing = [each for each in self._storing if not each.done()]
+            self._storing += [self._exchange("entries", each.request()) for each in self._unstored]
+            self._unstored.clear()
+            return list(self._storing)
+
+    def reopen(self, error: BaseException) -> list[Future[Document]]:
+        """Request that the next attempt runs the steps that have caused the task's exception."""
+        with self._lock:
+            causes = [] if self.report or self._refusal else self._trail.causes(error)
+            return [self._exchange("entries", each.request() | {"rerun": True}) for each in causes]

@@ -60,8 +60,9 @@ func runStep(c *cli.Context, j taskJournal, key journal.Key, argv []string) erro
 		return err
 	case e.Done:
 		return printAndExit(c, e.Value, 0)
-	case e.Failed > 0:
+	case e.Failed:
 		code, _ := strconv.Atoi(e.Error)
+		console.Notef("%s does not run again, because the task has continued after its failure", e.Label())
 		return cmdline.Exit(cmp.Or(code, 1))
 	}
 	var stdout stepOutput
@@ -76,7 +77,7 @@ func runStep(c *cli.Context, j taskJournal, key journal.Key, argv []string) erro
 		code = cmp.Or(code, 128+int(syscall.SIGTERM))
 	}
 	if code != 0 {
-		_, err := j.call(parent.JournalCall{Request: journal.Request{Key: e.Key, Failures: journal.Failures{Error: strconv.Itoa(code)}}})
+		_, err := j.call(parent.JournalCall{Request: journal.Request{Key: e.Key, Failure: journal.Failure{Error: strconv.Itoa(code)}}})
 		return cmp.Or(err, printAndExit(c, stdout.kept.Bytes(), code))
 	}
 	if e, err = j.call(parent.JournalCall{Request: journal.Request{Key: e.Key, Value: stdout.kept.Bytes()}}); err != nil {

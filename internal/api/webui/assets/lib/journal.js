@@ -8,6 +8,7 @@ const maxEntries = 200;
 
 /** @param {wire.JournalEntry} entry @param {wire.OpsDetails} task */
 function stateOf(entry, task) {
+  if (entry.failed) return html`<${State} state="failed" />`;
   if (entry.done) return entry.timed_out ? html`<${State} state="timed_out" tone="warning" />` : html`<${State} state="done" />`;
   // Changed code can leave a wait behind.
   const isAwaited = !task.ended && (task.current || task.last?.awaits === `${entry.kind}:${entry.name}#${entry.n}`);
@@ -16,6 +17,7 @@ function stateOf(entry, task) {
 
 /** @param {wire.JournalEntry} entry */
 function detailOf(entry) {
+  if (entry.failed) return entry.rerun ? 'a retry or a resume runs it again' : 'the task continued';
   if (!entry.done) return entry.until ? 'until ' + dateTime(entry.until) : 'no timeout';
   const value = textOf(entry.value).trim();
   return value ? html`<span class="mono" title=${value}>${value}</span>` : entry.bytes ? bytes(entry.bytes) : '';
