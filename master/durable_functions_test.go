@@ -13,7 +13,7 @@ import (
 func TestNewTermFindsMessageWithoutWakeup(t *testing.T) {
 	q, ctx := newCluster(t), t.Context()
 	m, id := q.master(), q.submit(1, "true")[0]
-	w := q.worker("w1", 1)
+	w := q.registered("w1", string(task.Registration{Name: "w1", Slots: 1, Knows: task.Words()}.Encode()))
 	w.has(1)
 	var a task.Attempt
 	journal.Suspend("receive:t#1", journal.Indefinite).Record(&a)
