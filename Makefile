@@ -30,7 +30,10 @@ SLOWEST  := ./cmd/mw ./local ./internal/api/webui ./mwtest ./zkserver ./compat .
 # `make test` leaves two things to `make long`: the slow tests, and the packages that test whole clusters of processes.
 SLOW_TESTS := '^Test(Long|Script$$)'
 SYSTEM     := ./mwtest ./compat ./local ./bench ./examples/... ./internal/api/webui ./internal/testing/testbed ./internal/testing/soak \
-	./zkserver/difftest ./zkserver/programs ./zkserver/storm ./zkserver/suites ./zkserver/zkbench
+	./zkserver/difftest ./zkserver/programs ./zkserver/storm ./zkserver/suites ./zkserver/zkbench ./internal/testing/costs
+
+# `make test` spends most of its time compiling, so it turns off optimization, except where a test counts allocations.
+UNOPTIMIZED := '-gcflags=github.com/mwqueue/mw/...=-N -l -dwarf=false' -gcflags=github.com/mwqueue/mw/zkserver/tree=-dwarf=false
 
 # `make race` skips packages whose tests only drive other processes, and packages that start no goroutines.
 # A test in internal/testing/repocheck verifies the second list.
@@ -64,9 +67,10 @@ dist-test: ## test every installation method in a fresh Debian; requires root
 	@command -v mmdebstrap systemd-nspawn rpm | wc -l | grep -q 3 || apt-get install -y --no-install-recommends mmdebstrap systemd-container rpm
 	deploy/packages/test.sh
 
-test: build ## run the fast tests, which need only Go
-	$(FAST_COMPILE) go test $(DEFAULT_GOGC) -vet=off $(PARALLEL) -timeout 10m -skip $(SLOW_TESTS) \
-		$$(go list $(PKG) | grep -vxFf <(go list $(SYSTEM)) || echo $(PKG))
+# Only the SYSTEM packages need bin/mw, and only an explicit PKG selects them.
+test: $(if $(filter file,$(origin PKG)),,build) ## run the fast tests, which need only Go
+	$(FAST_COMPILE) go test $(UNOPTIMIZED) $(DEFAULT_GOGC) -vet=off $(PARALLEL) -timeout 10m -skip $(SLOW_TESTS) \
+		$(if $^,$(PKG),$$(go list $(PKG) | grep -vxFf <(go list $(SYSTEM))))
 
 test-python: build ## lint, type-check and test the Python package; installs its tools on first use; e.g. FLAGS='-k chaos --calls 10000'
 	python/test.sh $(FLAGS)
