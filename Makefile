@@ -27,10 +27,11 @@ DEFAULT_GOGC  := -exec 'env -u GOGC'
 PARALLEL := -p 4 -parallel 4
 SLOWEST  := ./cmd/mw ./local ./internal/api/webui ./mwtest ./zkserver ./compat ./coordinator ./submit ./master ./worker ./zkserver/programs ./zkserver/difftest ./zkserver/suites
 
-# `make test` leaves two things to `make long`: the slow tests, and the packages that test whole clusters of processes.
+# `make test` leaves two things to `make long`: the slow tests, and the packages that test whole servers or clusters.
 SLOW_TESTS := '^Test(Long|Script$$)'
-SYSTEM     := ./mwtest ./compat ./local ./bench ./examples/... ./internal/api/webui ./internal/testing/testbed ./internal/testing/soak \
-	./zkserver/difftest ./zkserver/programs ./zkserver/storm ./zkserver/suites ./zkserver/zkbench ./internal/testing/costs
+SYSTEM     := ./zkserver ./mwtest ./compat ./local ./bench ./examples/... ./internal/api/server ./internal/api/webui \
+	./zkserver/ensemble ./zkserver/difftest ./zkserver/programs ./zkserver/storm ./zkserver/suites ./zkserver/zkbench \
+	./internal/testing/costs ./internal/testing/soak ./internal/testing/testbed
 
 # `make test` spends most of its time compiling, so it turns off optimization, except where a test counts allocations.
 UNOPTIMIZED := '-gcflags=github.com/mwqueue/mw/...=-N -l -dwarf=false' -gcflags=github.com/mwqueue/mw/zkserver/tree=-dwarf=false
@@ -75,7 +76,7 @@ test: $(if $(filter file,$(origin PKG)),,build) ## run the fast tests, which nee
 test-python: build ## lint, type-check and test the Python package; installs its tools on first use; e.g. FLAGS='-k chaos --calls 10000'
 	python/test.sh $(FLAGS)
 
-long: build ## run the tests that make test omits: CLI scripts, clusters of processes, and TestLong*
+long: build ## run the tests that make test omits: CLI scripts, whole servers and clusters, and TestLong*
 	$(FAST_COMPILE) go test $(DEFAULT_GOGC) -vet=off $(PARALLEL) -timeout 20m -run $(SLOW_TESTS) \
 		$$(grep -rl '^func TestLong' --include=*_test.go $(SLOWEST) . | xargs -n1 dirname)
 	$(FAST_COMPILE) go test $(DEFAULT_GOGC) -vet=off $(PARALLEL) -timeout 10m -skip $(SLOW_TESTS) $(SYSTEM)

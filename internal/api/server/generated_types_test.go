@@ -47,7 +47,7 @@ func decodeOpenAPI[T any](t *testing.T) (document T) {
 }
 
 // TestGeneratedWireTypes derives the types of the Python package and of the web UI from the OpenAPI document.
-// The generator is in Go so that "make test" can detect stale files.
+// The generator is in Go so that "go test" can detect stale files.
 func TestGeneratedWireTypes(t *testing.T) {
 	t.Parallel()
 	document := decodeOpenAPI[struct {
