@@ -134,7 +134,7 @@ func runScenario(t *testing.T, faults []fault) (writes []string) {
 	}
 	if journal := (scenarioStep{"a durable function runs", runDurableFunction}); len(faults) == 0 {
 		steps = append(steps, journal)
-	} else if w := faults[0].write; strings.Contains(w, " /groups/.durable") || strings.Contains(w, " /groups/.audit") {
+	} else if w := faults[0].write; strings.Contains(w, " /groups/.durable") || strings.Contains(w, " /groups/.audit/tasks") {
 		steps = []scenarioStep{journal}
 	}
 	return runSteps(t, steps, faults)
