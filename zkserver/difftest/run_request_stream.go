@@ -72,6 +72,10 @@ func (r *run) do(s *Step) error {
 		c.drop()
 		return r.awaitExpiry(c.session.id)
 	case Send:
+		// Apache serves TLS with Netty, where the reply to auth, or a close, can overtake queued events.
+		if r.server.Secure != "" {
+			r.flush(s.Client)
+		}
 		if c.conn != nil {
 			r.send(s.Client, s.Requests)
 		}
