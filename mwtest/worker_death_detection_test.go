@@ -164,6 +164,8 @@ func TestInteropDeaths(t *testing.T) {
 		})
 	})
 	t.Run("restart", func(t *testing.T) {
+		cfg := cfg
+		cfg.SessionTimeout = 2 * time.Minute // The outage includes the start of the JVM.
 		surviveOutage(t, cfg, func(context.Context, *mwtest.Cluster) {
 			server.Kill()
 			time.Sleep(*deathPause)
