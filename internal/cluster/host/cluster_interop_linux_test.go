@@ -142,7 +142,8 @@ func TestInteropRotationAndRecovery(t *testing.T) {
 	w1.Run("cp /etc/mw/access old")
 	h2.Run("mw cluster rotate")
 	h2.Await("mw cluster rotate --finish")
-	w1.Await("! mw ps --access old")
+	// A client that connects just before the servers drop the old authority keeps trying to reconnect.
+	w1.Await(`code=0; timeout -s KILL 30 mw ps --access old || code=$?; test $code != 0 && test $code != 137`)
 	h1.Await("mw submit --name before true")
 
 	second.Stop()
