@@ -204,7 +204,7 @@ func (r *repair) newStep(ctx context.Context, s *repairStep) (step task.Step, er
 	return step, err
 }
 
-// journalOf returns the journal that the replacement of a step continues: that of its latest run.
+// journalOf returns the journal of a step's latest run, so that the resumed step can continue it.
 func (r *repair) journalOf(ctx context.Context, s *repairStep, d rerun.Decision) (task.ID, error) {
 	if r.All || slices.Contains(r.From, s.node.Name) {
 		return "", nil

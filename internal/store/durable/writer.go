@@ -127,8 +127,8 @@ func (w *Writer) storeStep(ctx context.Context, s *coordinator.Session, r journa
 	return next.Entry, err
 }
 
-// tryWait begins a sleep or a receive, and completes it if possible. The current time is that of a write which
-// precedes the listing of the mailbox, so a timeout never overlooks a message that was sent before the deadline.
+// tryWait begins a sleep or a receive, and completes it if possible. It gets the server's time from a write
+// before it lists the mailbox, so a timeout never overlooks a message that was sent before the deadline.
 func (w *Writer) tryWait(ctx context.Context, s *coordinator.Session, r journal.Request) (none journal.Reply, _ error) {
 	mailbox := journal.MailboxPath(w.id)
 	got, now, err := w.read(ctx, s, coordinator.ReadData(journal.EntryPath(w.id, r.Key)), coordinator.ReadChildren(mailbox))
