@@ -22,6 +22,7 @@ import (
 const (
 	indexInterval = 100 * time.Millisecond // between updates while tasks arrive
 	gapTimeout    = 2 * time.Second        // how long the scheduler may take to read the next spec
+	firstSweep    = time.Minute            // after the start of a term, which may be shorter than sweepInterval
 	sweepInterval = time.Hour
 	errorPause    = time.Minute
 
@@ -91,7 +92,7 @@ func (x *Indexer) follow(ctx context.Context) error {
 	if err == nil {
 		err = x.catchUp(ctx, stored)
 	}
-	sweeps := time.NewTicker(sweepInterval)
+	sweeps := time.NewTicker(firstSweep)
 	defer sweeps.Stop()
 	var gap <-chan time.Time // fires if an unobserved task has stopped the coverage for gapTimeout
 	for err == nil {
@@ -99,6 +100,7 @@ func (x *Indexer) follow(ctx context.Context) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-sweeps.C:
+			sweeps.Reset(sweepInterval)
 			err = x.sweep(ctx)
 		case <-gap:
 			gap, err = nil, x.catchUp(ctx, x.Coverage())

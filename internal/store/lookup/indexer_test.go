@@ -160,6 +160,21 @@ func TestLinksLastAsLongAsTheirRetries(t *testing.T) {
 	})
 }
 
+func TestShortTermsDeleteLinks(t *testing.T) {
+	withQueue(t, func(q *indexedQueue) {
+		original := q.submit("", false)
+		retry := q.submit(original, false)
+		q.must(q.lead().Resign(q.t.Context()))
+		q.expect(1, original, retry)
+		q.delete(retry)
+		q.lead()
+		time.Sleep(sweepInterval / 10)
+		if links, err := readLinks(q.t.Context(), q.s, []task.ID{original}); err != nil || len(links) > 0 {
+			q.t.Errorf("links = %v, %v, want none", links, err)
+		}
+	})
+}
+
 func TestIndexOfEarlierTasksZnodeHasNoEffect(t *testing.T) {
 	withQueue(t, func(q *indexedQueue) {
 		first := q.submit("", false)
