@@ -30,6 +30,7 @@ type dependencies struct {
 	unchecked   []Unit    // predecessors whose outcomes must be read; entries may be stale
 	pausedUntil time.Time // no lookup starts before this time
 	termStart   time.Time
+	leading     bool
 	pinned      int // number of predecessors with isPinned set
 }
 
@@ -74,7 +75,8 @@ type condition struct {
 
 // reset rebuilds the lists of pending skips and lookups at the start or end of a term, and passes
 // all pinned tasks to the unpin function. Known final statuses stay valid.
-func (d *dependencies) reset(unpin func(endedUnit)) {
+func (d *dependencies) reset(leading bool, unpin func(endedUnit)) {
+	d.leading = leading
 	d.skips, d.unread, d.unchecked, d.pausedUntil, d.pinned, d.termStart = nil, nil, nil, time.Time{}, 0, d.clock.now
 	for u, s := range d.successors {
 		if s.why != "" {
@@ -187,7 +189,7 @@ func (d *dependencies) propagate(first finish, unblock func(Unit, *record)) {
 	for todo := []finish{first}; len(todo) > 0; todo = todo[1:] {
 		e := todo[0]
 		p := d.predecessors[e.unit]
-		if p == nil {
+		if p == nil || e.predicted && !d.hasNeverRun(e.unit) {
 			continue
 		}
 		waiters := p.waiters
@@ -207,6 +209,13 @@ func (d *dependencies) propagate(first finish, unblock func(Unit, *record)) {
 			}
 		}
 	}
+}
+
+// hasNeverRun reports whether a task has certainly had no attempt. Only the active master's own reads can show
+// that: an older record may belong to a task that another master has run.
+func (d *dependencies) hasNeverRun(u Unit) bool {
+	r := d.units.get(u)
+	return d.leading && r != nil && r.readAt != 0 && r.isPending() && r.attempts == 0
 }
 
 // conditionMet calls the unblock function if c was the last condition of its successor.

@@ -223,6 +223,38 @@ func TestDeletedPredecessor(t *testing.T) {
 	s.wantStatus(t, over, "done")
 }
 
+// A standby has read a task as pending, and another master has run it since. The task's own dependency then
+// becomes unmet, as it does for every step when its workflow ends. That must not skip the task's dependents.
+func TestOutdatedRecordSkipsNoDependents(t *testing.T) {
+	for _, noticedBy := range []string{"standby", "new master"} {
+		t.Run(noticedBy, func(t *testing.T) {
+			s := newSim(t)
+			first := s.submit(simTask{})
+			second := s.submit(simTask{after: after("", first)})
+			third := s.submit(simTask{after: after("", second)})
+			s.startTerm()
+			s.settleAll()
+			s.b.StandBy()
+			s.settleAll()
+
+			ran := s.tasks[second]
+			ran.status, ran.since, ran.attempts = "done", s.clock, []string{"done"}
+			delete(s.tasks, first)
+			s.change("tasks")
+			if noticedBy == "new master" {
+				s.startTerm()
+			}
+			s.b.dependencyRead(Unit{Task: first}, Answer{Deleted: true}) // before any new read of the second task
+			if noticedBy == "standby" {
+				s.startTerm()
+			}
+			s.register("w1")
+			s.finishAll()
+			s.wantStatus(t, third, "done")
+		})
+	}
+}
+
 // A failed read of a dependency is retried.
 func TestUnreadablePredecessorIsReadLater(t *testing.T) {
 	s := newSim(t)

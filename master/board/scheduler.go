@@ -165,7 +165,7 @@ func (b *Board) reset() {
 	b.arrays.reset()
 	b.workers.recountAssigned()
 	b.workers.resetIndexes()
-	b.deps.reset(b.retention.add)
+	b.deps.reset(b.leading, b.retention.add)
 	b.resetOrder()
 	b.retention.reset()
 }
