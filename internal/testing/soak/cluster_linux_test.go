@@ -110,7 +110,11 @@ func (c *cluster) prefix(t *testing.T, name string) []string {
 		c.apis = append(c.apis, "http://"+api)
 		env = append(env, "MW_MASTER_API_LISTEN="+api)
 	}
-	return append(env, settings[role]...)
+	env = append(env, settings[role]...)
+	if name == "worker2" {
+		env = append(env, "MW_WORKER_OFFER=seat=1") // replaces the license; see [user.preemption]
+	}
+	return env
 }
 
 func (c *cluster) path(name string) string { return filepath.Join(c.dir, name) }
@@ -123,11 +127,15 @@ func (c *cluster) processes() []*mwtest.Process {
 
 // cli runs mw with a server's access file, which has all permissions, and returns its stdout.
 func (c *cluster) cli(ctx context.Context, stdin string, args ...string) (string, error) {
+	return c.cliWithEnv(ctx, append(c.Environ(), "MW_ACCESS="+c.path("server.access")), stdin, args...)
+}
+
+func (c *cluster) cliWithEnv(ctx context.Context, env []string, stdin string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, c.Binary(), args...)
-	cmd.Env = append(c.Environ(), "MW_ACCESS="+c.path("server.access"))
+	cmd.Env = env
 	cmd.Dir, cmd.Stdin, cmd.Stderr = c.path("inputs"), strings.NewReader(stdin), &stderr
 	out, err := cmd.Output()
 	if err != nil {

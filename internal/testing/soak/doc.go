@@ -5,8 +5,9 @@
 //	go test ./internal/testing/soak -run TestSoak -v -timeout 0 -args -duration 1h
 //
 // The cluster has three servers, two masters, four worker processes and a Go worker, all with
-// access files. A random scenario starts every two seconds, and a random fault occurs about every 25
-// seconds: SIGKILL, SIGTERM or SIGSTOP. The flag -seed repeats both sequences, but not their timing.
+// access files, and a remote Go worker with a token. A random scenario starts every two seconds, and a
+// random fault occurs about every 25 seconds: SIGKILL, SIGTERM, SIGSTOP or a worker's reload. The flag
+// -seed repeats both sequences, but not their timing.
 //
 // # Checks
 //
@@ -25,8 +26,8 @@
 //
 // # Features that the test omits
 //
-// The test does not use containers, GPUs, memory limits, --run-as, --pty, S3, the autoscaler, remote
-// and Python workers, the Slurm commands other than srun, traces, locks, backups, credential
+// The test does not use containers, GPUs, memory limits, --run-as, --pty, S3, the autoscaler,
+// Python workers, the Slurm commands other than srun, traces, locks, backups, credential
 // rotation, membership changes, mixed versions or Apache ZooKeeper. It injects no network partitions
 // and no disk faults, and it never has two faults at the same time.
 package soak

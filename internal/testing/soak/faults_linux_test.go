@@ -13,6 +13,7 @@ import (
 )
 
 // A fault sends a signal to a process, and resumes or restarts the process after a while.
+// SIGUSR2 reloads a worker, which needs neither.
 type fault struct {
 	victim *mwtest.Process
 	signal syscall.Signal
@@ -28,6 +29,8 @@ func injectFaults(ctx, period context.Context, t *testing.T, c *cluster, r *rand
 		f := fault{group[r.IntN(len(group))], randomSignal(r), between(r, time.Second, 2*sessionTimeout)}
 		if f.victim == group[0] {
 			f.signal = syscall.SIGSTOP
+		} else if group[0] == c.workers[0] && r.IntN(3) == 0 {
+			f.signal = syscall.SIGUSR2
 		}
 		// The standby may take over. It then fails too, so that the long-lived master has many terms.
 		handback := fault{c.masters[1], syscall.SIGKILL, time.Second}
@@ -54,8 +57,11 @@ func (f fault) inject(ctx context.Context, t *testing.T) error {
 		return err
 	}
 	sleep(ctx, f.length)
-	if f.signal == syscall.SIGSTOP {
+	switch f.signal {
+	case syscall.SIGSTOP:
 		return f.victim.Resume()
+	case syscall.SIGUSR2:
+		return nil
 	}
 	select {
 	case <-f.victim.Done():

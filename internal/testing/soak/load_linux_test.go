@@ -26,7 +26,10 @@ const (
 	maxConcurrent  = 100 // Further scenarios wait, so that an overloaded machine can catch up.
 )
 
-var double = mw.Define[int, int]("double")
+var (
+	double = mw.Define[int, int]("double") // runs on the native Go worker
+	triple = mw.Define[int, int]("triple") // runs on the remote Go worker
+)
 
 // A load runs scenarios against a cluster.
 type load struct {
@@ -41,7 +44,7 @@ type load struct {
 	removed []string       // the removed tasks that had a journal
 }
 
-// newLoad configures the cluster, and starts the webhook receiver and the Go worker.
+// newLoad configures the cluster, and starts the webhook receiver and the Go workers.
 func newLoad(ctx context.Context, t *testing.T, c *cluster) *load {
 	l := &load{t: t, c: c, tokens: make(map[string]string), passed: make(map[string]int)}
 	receiver := httptest.NewServer(http.HandlerFunc(l.receiveWebhook))
@@ -57,6 +60,7 @@ func newLoad(ctx context.Context, t *testing.T, c *cluster) *load {
 	run("", "webhook", "allow", receiver.Listener.Addr().String())
 	run("", "limit", "set", "mutex", "1")
 	run("", "limit", "set", "rate", "2/s")
+	run("", "queue", "set", "spare", "--preemptible")
 	run("", "owner", "set", "bob", "--max-running", "12")
 	run(secretValue, "secret", "set", "--shared", "PASSWORD")
 	l.tokens["admin"] = run("", "token", "create", "admin", "--role", "admin")
@@ -66,36 +70,47 @@ func newLoad(ctx context.Context, t *testing.T, c *cluster) *load {
 	for i := range inputFiles {
 		must(t, os.WriteFile(c.path(fmt.Sprint("inputs/", i)), fmt.Append(nil, "input ", i), 0o600))
 	}
-	l.startGoWorker(ctx)
+	l.startGoWorkers(ctx, run("", "token", "create", "remote", "--role", "worker"))
 	run("", "cron", "add", "tick", fmt.Sprintf("*/%.0f * * * * *", schedulePeriod.Seconds()),
 		"echo $MW_SCHEDULED_TIME $MW_TASK_ID >> "+c.path("ticks"))
 	return l
 }
 
-func (l *load) startGoWorker(ctx context.Context) {
-	log, err := os.Create(l.c.path("library.log"))
-	must(l.t, err)
-	l.client, err = mw.Open(mw.ClientConfig{
-		Servers: l.c.Servers(), Access: l.c.path("worker.access"), Log: slog.New(slog.NewTextHandler(log, nil)),
+// startGoWorkers starts a worker with a direct connection, and a remote worker with a token.
+func (l *load) startGoWorkers(ctx context.Context, token string) {
+	native := mw.NewMux()
+	double.Handle(native, func(_ context.Context, n int) (int, error) { return 2 * n, nil })
+	order.Handle(native, handleOrder)
+	l.client = l.startGoWorker(ctx, "native", native, mw.ClientConfig{
+		Servers: l.c.Servers(), Access: l.c.path("worker.access"),
 		Coordinator: coordinator.Config{SessionTimeout: sessionTimeout},
 	})
+
+	remote := mw.NewMux()
+	triple.Handle(remote, func(_ context.Context, n int) (int, error) { return 3 * n, nil })
+	l.startGoWorker(ctx, "remote", remote, mw.ClientConfig{URL: strings.Join(l.c.apis, ","), Token: token})
+}
+
+func (l *load) startGoWorker(ctx context.Context, name string, mux *mw.Mux, cfg mw.ClientConfig) *mw.Client {
+	log, err := os.Create(l.c.path(name + ".log"))
 	must(l.t, err)
-	mux := mw.NewMux()
-	double.Handle(mux, func(_ context.Context, n int) (int, error) { return 2 * n, nil })
-	order.Handle(mux, handleOrder)
+	cfg.Log = slog.New(slog.NewTextHandler(log, nil))
+	client, err := mw.Open(cfg)
+	must(l.t, err)
 	ctx, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		if err := mw.NewWorker(mw.WorkerConfig{Client: l.client, Mux: mux, Slots: 4}).Run(ctx); ctx.Err() == nil {
-			l.t.Errorf("the Go worker stopped: %v", err)
+		if err := mw.NewWorker(mw.WorkerConfig{Client: client, Mux: mux, Slots: 4}).Run(ctx); ctx.Err() == nil {
+			l.t.Errorf("the %s Go worker stopped: %v", name, err)
 		}
 	})
 	l.t.Cleanup(func() {
 		stop()
 		wg.Wait()
-		l.client.Close()
+		client.Close()
 		log.Close()
 	})
+	return client
 }
 
 // receiveWebhook creates the mark that the request's path names.

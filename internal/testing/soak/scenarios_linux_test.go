@@ -146,6 +146,14 @@ var scenarios = map[string]func(*user){
 	"durable-script":  (*user).durableScript,
 	"remove-sleeper":  (*user).removeSleeper,
 	"order-key":       (*user).orderKey,
+	"repair":          (*user).repairWorkflow,
+	"step-rules":      (*user).stepRules,
+	"lost-after":      (*user).tolerantJob,
+	"preemption":      (*user).preemption,
+	"remote-worker": func(u *user) {
+		u.expect(u.submit(object{"handler": "triple", "run": u.n, "timeout": "5m"}), "result", fmt.Sprint(3*u.n))
+		u.await(u.submit(object{"handler": "triple", "array": "1-50"}), "done")
+	},
 	"multi-node": func(u *user) {
 		run := "srun printenv SLURM_NODEID > nodes && sort nodes > $MW_RESULT"
 		u.expect(u.submit(object{"run": run, "nodes": 2, "retries": 10, "backoff": "1s..5s"}), "result", "0\n1")
@@ -178,7 +186,7 @@ var scenarios = map[string]func(*user){
 	"dashboard": func(u *user) {
 		for _, path := range []string{
 			"/tasks?limit=20", "/tasks/search?state=failed", "/cluster", "/cluster/problems", "/cluster/metrics", "/cluster/timeline",
-			"/workers", "/events?since=10s&follow=false",
+			"/workers", "/usage", "/events?since=10s&follow=false",
 		} {
 			u.call("GET", path, nil)
 		}

@@ -145,6 +145,16 @@ func (u *user) cli(args ...string) (out string) {
 	return out
 }
 
+// cliWithToken is like [user.cli], but the command uses the API with the owner's token.
+func (u *user) cliWithToken(args ...string) (out string) {
+	env := []string{"HOME=" + u.c.path("inputs"), "MW_URL=" + strings.Join(u.c.apis, ","), "MW_TOKEN=" + u.tokens[u.owner]}
+	u.until(func() (err error) {
+		out, err = u.c.cliWithEnv(u.ctx, env, "", args...)
+		return err
+	})
+	return out
+}
+
 // mark returns the path of a file in which the scenario's commands record that they ran.
 func (u *user) mark() string { return u.c.path("marks/" + u.key) }
 
