@@ -54,7 +54,11 @@ def _metadata(version: str) -> bytes:
 
 
 def _license() -> bytes:
-    return (ROOT / "LICENSE" if (ROOT / "LICENSE").exists() else ROOT.parent / "LICENSE").read_bytes()
+    for path in ROOT / "LICENSE", ROOT.parent / "LICENSE":
+        if path.exists():
+            return path.read_bytes()
+    # Only this directory was copied, for example into a container image.
+    return f"SPDX-License-Identifier: {PROJECT['license']}\n".encode()
 
 
 def _with_version(data: bytes, version: str) -> bytes:

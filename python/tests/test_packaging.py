@@ -26,7 +26,6 @@ def build(kind, directory):
     """Return what to pass to pip install."""
     if kind == "git":  # The commit includes the working tree's uncommitted changes.
         shutil.copytree(SOURCE, directory / "python", ignore=shutil.ignore_patterns(".*", "__pycache__"))
-        shutil.copy(REPOSITORY / "LICENSE", directory)
         identity = "-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=false"
         for command in ["init"], ["add", "."], [*identity, "commit", "-m", "test"]:
             run("git", *command, cwd=directory)

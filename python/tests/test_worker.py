@@ -131,6 +131,11 @@ def test_start_up_errors(mw_dev, tmp_path, module, token, message):
     assert done.returncode == 1 and done.stderr.startswith("mwqueue: ") and message in done.stderr, done.stderr
 
 
+def test_user_token_gets_a_hint(mw_dev, mw_client, queue, tmp_path):
+    token = mw_client.request("POST", "/v1/tokens", {"name": queue, "role": "user"})["token"]
+    test_start_up_errors(mw_dev, tmp_path, "tasks", token, "set MW_WORKER_TOKEN")
+
+
 @pytest.mark.parametrize("task_token", ["", "mwt_unknown"])
 def test_tasks_submit_with_their_attempt_tokens(mw_dev, mw_client, queue, task_token):
     user, worker = (

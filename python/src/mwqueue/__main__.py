@@ -12,7 +12,7 @@ import sys
 
 from . import __version__
 from ._config import find_login
-from ._errors import Error
+from ._errors import APIError, Error
 from ._http import Transport
 from ._worker.settings import LOG_FORMAT, Settings, WorkerError
 from ._worker.supervisor import Supervisor
@@ -117,7 +117,10 @@ def main() -> None:
     try:
         asyncio.run(serve())
     except (Error, WorkerError) as error:
-        sys.exit(f"mwqueue: {error}")
+        message = f"mwqueue: {error}"
+        if isinstance(error, APIError) and error.status == 403:
+            message += '\nmwqueue: hint: set MW_WORKER_TOKEN to a token from "mw token create NAME --role worker"'
+        sys.exit(message)
 
 
 if __name__ == "__main__":
