@@ -28,8 +28,10 @@ if [ -n "$upgrade" ]; then
 	systemctl try-restart mw-server.service mw-master.service || true # fails if a unit is masked
 	[ ! -f /etc/systemd/system/mw-agent.service ] || systemctl try-restart mw-agent.service
 	if systemctl is-active --quiet mw-worker.service; then
+		# NB: other hosts may still run older masters, so a reloaded worker must be safe with them.
 		systemctl reload mw-worker.service || true # fails if an older unit hides this one
-		echo "mw-worker reloads and keeps its tasks. If \"mw workers\" still shows version 1.1.0 or older, drain the worker and run:"
+		echo "mw-worker reloads and keeps its tasks. Next, upgrade every other host that has a master."
+		echo "If \"mw doctor\" then reports this worker as older than the master, drain it and run:"
 		echo "  systemctl restart mw-worker"
 	fi
 fi
