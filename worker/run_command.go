@@ -288,7 +288,9 @@ func (w *Worker) workingDir(a *attempt) (dir string, s *scratch, err error) {
 	}
 	info, err := statAsUser(a.runAs(), a.spec.Dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil, cannotStartHere(exitNotExecutable, fmt.Errorf("worker %s has no directory %s", a.instance, a.spec.Dir))
+		const remedy = "use a shared directory, or upload files with --input instead"
+		return "", nil, cannotStartHere(exitNotExecutable,
+			fmt.Errorf("worker %s has no directory %s (%s)", a.instance, a.spec.Dir, remedy))
 	}
 	if err == nil && !info.IsDir() {
 		err = &fs.PathError{Op: "chdir", Path: a.spec.Dir, Err: syscall.ENOTDIR}

@@ -152,6 +152,8 @@ func notWaiting(t Task) Reason {
 	switch id := t.ID.Short(); {
 	case t.Group == GroupDone:
 		return Reason{Text: "it ended", Since: t.Ended, Remedy: "mw logs " + id}
+	case t.Group != GroupActive && t.Spec.Workflow != nil:
+		return Reason{Text: "it ended", Since: t.Ended, Remedy: fmt.Sprintf("mw status %s, mw resume %[1]s", id)}
 	case t.Group != GroupActive:
 		return Reason{Text: "it ended", Since: t.Ended, Remedy: fmt.Sprintf("mw status %s, mw retry %[1]s", id)}
 	case t.State == submit.StateCancelling:

@@ -96,6 +96,9 @@ func New(cfg Config) (*Client, error) {
 	return c, nil
 }
 
+// CurrentURL returns the address of the next request. After a successful request, it is the address that responded.
+func (c *Client) CurrentURL() string { return c.bases[c.current.Load()%int64(len(c.bases))] }
+
 // WithToken returns a client that shares the connections and the lifetime of c, but sends another token.
 func (c *Client) WithToken(token string) *Client {
 	other := &Client{cfg: c.cfg, bases: c.bases, http: c.http, life: c.life, abort: c.abort}

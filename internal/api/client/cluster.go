@@ -22,6 +22,11 @@ func (c *Client) Servers(ctx context.Context) ([]ops.Server, error) {
 	return out.Servers, err
 }
 
+// Masters lists the active master and its standbys.
+func (c *Client) Masters(ctx context.Context) (ops.Masters, error) {
+	return call(ctx, c, api.ListMasters, api.None{})
+}
+
 // Leads implements [ops.Cluster].
 func (c *Client) Leads(ctx context.Context) (bool, error) {
 	out, err := call(ctx, c, api.GetMaster, api.None{})

@@ -45,7 +45,7 @@ func (c *Client) watch(r *response, base string, route api.Route) (stop func()) 
 // repeated, whose outcome would be unknown if it went to a silent master.
 func (c *Client) checkIfIdle(ctx context.Context) {
 	if last := c.lastResponse.Load(); len(c.bases) > 1 && (last == nil || time.Since(*last) > time.Second) {
-		c.leaveIfSilent(ctx, c.bases[c.current.Load()%int64(len(c.bases))], firstPatience)
+		c.leaveIfSilent(ctx, c.CurrentURL(), firstPatience)
 	}
 }
 

@@ -32,7 +32,7 @@ func TestErrorsAreOneLineWithAHintAndACode(t *testing.T) {
 		{name: "from the cli package", err: cli.Exit("No help topic", 3), code: 64, want: "mw: No help topic\n"},
 		{
 			name: "no server", err: fmt.Errorf("submit: %w: refused", coordinator.ErrNoServer), code: 69,
-			want: "mw: no server: refused\nmw: hint: start a server with \"mw dev\" (all in one process) or \"mw server\", or select yours with --servers\n",
+			want: "mw: no server: refused\nmw: hint: start a server with \"mw dev\" (all in one process) or \"mw server\", or select yours with \"mw login\" or --servers\n",
 		},
 		{
 			name: "a server that hangs up", err: fmt.Errorf("submit: %w: %w", coordinator.ErrNoServer, io.EOF), code: 69,

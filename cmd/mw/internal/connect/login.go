@@ -216,7 +216,7 @@ func whoAmI(c *cli.Context, api *client.Client, l Login) (auth.Token, error) {
 	case l.isAttempt:
 		return token, &cmdline.Failure{Err: err, Code: cmdline.ExitNoServer, Hint: "let workers reach this port, or unset MW_ATTEMPT_TOKEN to connect directly"}
 	case cmdline.Global(c, "url") == "" && c.Command.Name != "login":
-		return token, &cmdline.Failure{Err: err, Code: cmdline.ExitNoServer, Hint: `this address comes from "mw login"; use --servers or "mw logout" for a local queue`}
+		return token, &cmdline.Failure{Err: err, Code: cmdline.ExitNoServer, Hint: `this address comes from "mw login"; log in with every master's URL, or run "mw logout" for a local queue`}
 	}
 	return token, &cmdline.Failure{Err: err, Code: cmdline.ExitNoServer, Hint: `each master logs its address; it accepts other machines only with "mw master --api-listen"`}
 }

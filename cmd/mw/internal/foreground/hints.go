@@ -90,7 +90,7 @@ func WorkdirHint(spec task.Spec, code int) string {
 		if i == 0 && code == cmdline.ExitNotFound && !strings.Contains(word, "/") {
 			as = ", and run it as ./" + word
 		}
-		return fmt.Sprintf("hint: the command ran in an empty scratch directory, but %s is in the current directory; add --here%s", console.Abbreviate(word, 60), as)
+		return fmt.Sprintf("hint: the command ran in an empty scratch directory, but %s is in the current directory; upload it with --input or add --here%s", console.Abbreviate(word, 60), as)
 	}
 	return ""
 }

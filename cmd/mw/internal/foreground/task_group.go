@@ -229,6 +229,9 @@ func (c *Group) Wait(ctx context.Context) int {
 		if c.skipped = r.Status != task.StatusDone; c.skipped && c.code == 0 && ctx.Err() == nil {
 			console.Notef("%s", cmp.Or(errorText(err), failureText(r)))
 		}
+		if r.Status == task.StatusFailed {
+			console.Notef(`hint: "mw resume %s" reruns what did not succeed`, r.ID.Short())
+		}
 	}
 	sig, ok := errors.AsType[interrupt.Signal](context.Cause(ctx))
 	if !ok && c.skipped {

@@ -36,7 +36,7 @@ func hintLocalProgram(spec task.Spec) {
 		return
 	}
 	if info, err := os.Stat(program); err == nil && info.Mode().IsRegular() {
-		console.Notef("hint: the command will run in an empty scratch directory, but %s is in the current directory; add --here", console.Abbreviate(program, 60))
+		console.Notef("hint: the command will run in an empty scratch directory, but %s is in the current directory; upload it with --input or add --here", console.Abbreviate(program, 60))
 	}
 }
 

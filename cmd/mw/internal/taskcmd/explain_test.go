@@ -27,6 +27,10 @@ why    it ended 1h ago (mw logs 42)
 state  failed
 why    it ended 1h ago (mw status 42, mw retry 42)
 `},
+		{submit.Task{State: "failed", Ended: now.Add(-time.Hour), Spec: task.Spec{Workflow: &task.Workflow{}}}, -1, nil, `id     task-0000000042
+state  failed
+why    it ended 1h ago (mw status 42, mw resume 42)
+`},
 		{submit.Task{State: submit.StateAssigned, Running: true, Worker: "w1-0a0a0a0a"}, -1, nil, `id     task-0000000042
 state  running
 why    it runs on w1-0a0a0a0a

@@ -10,10 +10,12 @@ import (
 	"io/fs"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/api/client"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 )
@@ -54,19 +56,37 @@ func logIn(c *cli.Context) (err error) {
 	if login.Token == "" {
 		return cmdline.Usagef(c, `no token was given; an administrator creates one with "mw token create"`)
 	}
-	client, token, err := connect.OpenAPI(c, login)
+	api, token, err := connect.OpenAPI(c, login)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
+	defer api.Close()
 	if err := login.Save(connect.LoginPath()); err != nil {
 		return err
 	}
 	console.Notef("logged in to %s as %s, with the role %s", login.URL, token.Owner, token.Role)
+	if !strings.Contains(login.URL, ",") && isOneOfSeveralMasters(c.Context, api) {
+		console.Notef("hint: this login works only while that master is up; list every master's URL, separated by commas")
+	}
 	if cmdline.Global(c, "url") == "" && os.Getenv("MW_SERVERS")+os.Getenv("MW_ACCESS") != "" {
 		console.Notef("warning: MW_SERVERS or MW_ACCESS is set, so commands still connect directly; unset both, or set MW_URL")
 	}
 	return nil
+}
+
+// isOneOfSeveralMasters reports whether the client's URL is a master's own address, and another master also serves
+// the API. NB: any direct client can announce itself as a standby, so the other URLs must not be added to a login.
+func isOneOfSeveralMasters(ctx context.Context, api *client.Client) bool {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	list, _ := api.Masters(ctx) // The result only selects a hint.
+	urls := make(map[string]bool)
+	for _, m := range list.Masters {
+		if m.API != "" {
+			urls[m.API] = true
+		}
+	}
+	return len(urls) > 1 && urls[api.CurrentURL()]
 }
 
 // readToken blocks until the user has entered a token or ctx is done.

@@ -53,8 +53,7 @@ func openUI(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	address, _, _ := strings.Cut(login.URL, ",")
-	link, browser := webui.SignInLink(address, login.Token), browserCommand()
+	link, browser := webui.SignInLink(login.URL, login.Token), browserCommand()
 	if c.Bool("print") || browser == nil {
 		_, err := fmt.Fprintln(c.App.Writer, link)
 		return err
@@ -71,7 +70,7 @@ func openUI(c *cli.Context) error {
 	if err := exec.Command(browser[0], append(browser[1:], page)...).Start(); err != nil {
 		return cmdline.WithHint(fmt.Errorf("start the browser: %w", err), `set BROWSER, or use "mw ui --print"`)
 	}
-	console.Notef(`opening %s; if no page appears, use "mw ui --print"`, address)
+	console.Notef(`opening %s; if no page appears, use "mw ui --print"`, login.URL)
 	return nil
 }
 
@@ -104,7 +103,7 @@ func uiLogin(c *cli.Context) (connect.Login, error) {
 		return login, err
 	}
 	if login.URL != "" {
-		return login, verify(c, login)
+		return verify(c, login)
 	}
 	var masters ops.Masters
 	err = connect.WithClient(c, func(q ops.Queue) (err error) {
@@ -134,15 +133,17 @@ func uiLogin(c *cli.Context) (connect.Login, error) {
 		return err
 	})
 	if err == nil && isDev {
-		err = verify(c, login)
+		return verify(c, login)
 	}
 	return login, err
 }
 
-func verify(c *cli.Context, login connect.Login) error {
+// verify checks the login's token, and reduces its URLs to one that responds.
+func verify(c *cli.Context, login connect.Login) (connect.Login, error) {
 	client, _, err := connect.OpenAPI(c, login)
 	if err != nil {
-		return err
+		return login, err
 	}
-	return client.Close()
+	login.URL = client.CurrentURL()
+	return login, client.Close()
 }
