@@ -22,14 +22,10 @@ import (
 // removed or has moved to the history, which does not keep the elements.
 func (a *Array) Progress(ctx context.Context) (*array.Progress, error) {
 	r := a.newReader()
-	err := a.withSession(ctx, func(s *coordinator.Session) error {
+	return fetch(ctx, a, "progress of "+string(a.id), func(s *coordinator.Session) (*array.Progress, error) {
 		_, err := r.read(ctx, s)
-		return err
+		return r.progress, err
 	})
-	if err != nil {
-		return nil, fmt.Errorf("submit: progress of %s: %w", a.id, err)
-	}
-	return r.progress, nil
 }
 
 // Follow waits for the array like [Handle.Wait]. Whenever the master records finished elements,

@@ -36,25 +36,20 @@ var ErrNoArray = errors.New("submit: the task is not an array")
 // array, and [ErrNoTask] if the task does not exist.
 func (c *Client) Array(ctx context.Context, id task.ID) (*Array, error) {
 	a := &Array{Handle: c.Handle(id)}
-	err := a.withSession(ctx, func(s *coordinator.Session) error {
+	return fetch(ctx, a, string(id), func(s *coordinator.Session) (*Array, error) {
 		got := taskstore.Specs(ctx, s, id)[0]
-		err := got.Err
-		if errors.Is(err, coordinator.ErrNoNode) {
-			return ErrNoTask
+		spec, invalid := task.ParseSpec(got.Bytes)
+		switch {
+		case errors.Is(got.Err, coordinator.ErrNoNode):
+			return nil, ErrNoTask
+		case got.Err != nil:
+			return nil, got.Err
+		case invalid != nil || spec.Array == nil:
+			return nil, ErrNoArray
 		}
-		if err != nil {
-			return err
-		}
-		a.Spec, err = task.ParseSpec(got.Bytes)
-		if err != nil || a.Spec.Array == nil {
-			return ErrNoArray
-		}
-		return a.Spec.Validate()
+		a.Spec = spec
+		return a, spec.Validate()
 	})
-	if err != nil {
-		return nil, fmt.Errorf("submit: %s: %w", id, err)
-	}
-	return a, nil
 }
 
 // Elements holds the per-element data of an array, which is stored separately from the spec.
@@ -289,17 +284,13 @@ func (a *Array) Again(ctx context.Context, some []array.Range) (task.Array, Elem
 
 // readValues reads block k of the array's values.
 func (a *Array) readValues(ctx context.Context, k int) (values []json.RawMessage, err error) {
-	err = a.withSession(ctx, func(s *coordinator.Session) error {
+	return fetch(ctx, a, "values of "+string(a.id), func(s *coordinator.Session) ([]json.RawMessage, error) {
 		data, err := taskstore.Values.Read(ctx, s, a.id, k)
-		if err == nil {
-			values, err = array.ParseValues(data)
+		if err != nil {
+			return nil, err
 		}
-		return err
+		return array.ParseValues(data)
 	})
-	if err != nil {
-		err = fmt.Errorf("submit: values of %s: %w", a.id, err)
-	}
-	return values, err
 }
 
 // cachedValueBlocks is the number of value blocks that an Array caches.

@@ -159,6 +159,24 @@ func (c *Client) withSession(ctx context.Context, read func(*coordinator.Session
 	}
 }
 
+// A sessionSource is a [Client] or a [Handle].
+type sessionSource interface {
+	withSession(context.Context, func(*coordinator.Session) error) error
+}
+
+// fetch is like [Client.withSession] for a function with a result. An error gets the "what" parameter as its prefix.
+func fetch[T any](ctx context.Context, from sessionSource, what string, read func(*coordinator.Session) (T, error)) (T, error) {
+	var value, zero T
+	err := from.withSession(ctx, func(s *coordinator.Session) (err error) {
+		value, err = read(s)
+		return err
+	})
+	if err != nil {
+		return zero, fmt.Errorf("submit: %s: %w", what, err)
+	}
+	return value, nil
+}
+
 // checkChroot returns [ErrNoQueue] if the chroot does not exist. A positive result is cached.
 func (c *Client) checkChroot(ctx context.Context, s *coordinator.Session) error {
 	if c.cfg.Coordinator.Chroot == "" || c.chrootSeen.Load() {

@@ -68,15 +68,9 @@ func (c *Client) Monitor() *Monitor { return &Monitor{c: c} }
 
 // Look polls the queue and returns its current state.
 func (m *Monitor) Look(ctx context.Context) (Overview, error) {
-	var o Overview
-	err := m.c.withSession(ctx, func(s *coordinator.Session) (err error) {
-		o, err = m.poll(ctx, s)
-		return err
+	return fetch(ctx, m.c, "read the queue's state", func(s *coordinator.Session) (Overview, error) {
+		return m.poll(ctx, s)
 	})
-	if err != nil {
-		return Overview{}, fmt.Errorf("submit: read the queue's state: %w", err)
-	}
-	return o, nil
 }
 
 func (m *Monitor) poll(ctx context.Context, s *coordinator.Session) (o Overview, err error) {

@@ -2,7 +2,6 @@ package submit
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -27,14 +26,14 @@ func readTolerance(ctx context.Context, s *coordinator.Session, instance string,
 // each to the time for which the master waits for it.
 func (c *Client) Disconnected(ctx context.Context, id task.ID) (map[string]time.Duration, error) {
 	found := make(map[string]time.Duration)
-	err := c.withSession(ctx, func(s *coordinator.Session) error {
+	return fetch(ctx, c, string(id), func(s *coordinator.Session) (map[string]time.Duration, error) {
 		instances, err := children(ctx, s, task.AssignPath)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		registered, err := children(ctx, s, task.WorkersPath)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		slices.Sort(registered)
 		for _, instance := range instances {
@@ -43,17 +42,13 @@ func (c *Client) Disconnected(ctx context.Context, id task.ID) (map[string]time.
 			}
 			names, err := children(ctx, s, task.AssignmentsPath(instance))
 			if err != nil {
-				return err
+				return nil, err
 			}
 			names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, string(id)) })
 			if tolerance := readTolerance(ctx, s, instance, names); tolerance > 0 {
 				found[instance] = tolerance
 			}
 		}
-		return nil
+		return found, nil
 	})
-	if err != nil {
-		return nil, fmt.Errorf("submit: %s: %w", id, err)
-	}
-	return found, nil
 }

@@ -34,15 +34,9 @@ type Current struct {
 // Current returns the attempt that is assigned to a worker. It returns the zero value if the task
 // is waiting, has finished, or is an array.
 func (h *Handle) Current(ctx context.Context) (Current, error) {
-	var cur Current
-	err := h.withSession(ctx, func(s *coordinator.Session) (err error) {
-		cur, err = h.c.findCurrent(ctx, s, h.id)
-		return err
+	return fetch(ctx, h, string(h.id), func(s *coordinator.Session) (Current, error) {
+		return h.c.findCurrent(ctx, s, h.id)
 	})
-	if err != nil {
-		return Current{}, fmt.Errorf("submit: %s: %w", h.id, err)
-	}
-	return cur, nil
 }
 
 // findCurrent implements [Handle.Current].

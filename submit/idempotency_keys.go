@@ -338,27 +338,22 @@ func (b *batch) match(tasks map[string]foundTask) ([]task.ID, error) {
 // TaskWithKey returns the task that holds an idempotency key. The error wraps [ErrNoTask] if no
 // task holds the key.
 func (c *Client) TaskWithKey(ctx context.Context, key string) (task.ID, error) {
-	var id task.ID
-	err := c.withSession(ctx, func(s *coordinator.Session) error {
+	return fetch(ctx, c, fmt.Sprintf("key %.100q", key), func(s *coordinator.Session) (task.ID, error) {
 		in, err := c.index.currentGeneration(ctx, s)
 		if err != nil {
-			return err
+			return "", err
 		}
 		if in == nil {
-			return ErrNoTask
+			return "", ErrNoTask
 		}
 		node, err := c.index.readKey(ctx, s, caller.ScopedKey(ctx, key), *in)
 		holders := map[string]foundTask{key: node.task}
 		if err == nil {
 			err = revertToUnfinished(ctx, s, holders)
 		}
-		if id = holders[key].id; err == nil && id == "" {
+		if err == nil && holders[key].id == "" {
 			err = ErrNoTask
 		}
-		return err
+		return holders[key].id, err
 	})
-	if err != nil {
-		return "", fmt.Errorf("submit: key %.100q: %w", key, err)
-	}
-	return id, nil
 }

@@ -125,15 +125,9 @@ type Listing struct {
 // one list of task names, one list of assignments per worker, and the tasks that it examines.
 func (c *Client) Tasks(ctx context.Context, q Query) (Listing, error) {
 	q.Limit = cmp.Or(q.Limit, 50)
-	var l Listing
-	err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
-		l, err = c.list(ctx, s, q)
-		return err
+	return fetch(ctx, c, "list tasks", func(s *coordinator.Session) (Listing, error) {
+		return c.list(ctx, s, q)
 	})
-	if err != nil {
-		return Listing{}, fmt.Errorf("submit: list tasks: %w", err)
-	}
-	return l, nil
 }
 
 // iteratorFor returns an iterator over the newest tasks or, in a search by name, over the tasks

@@ -297,13 +297,11 @@ const (
 // the first blocked task. It returns the zero Reason if every task is assigned, finished, or about
 // to be assigned.
 func (c *Client) WaitsFor(ctx context.Context, ids ...task.ID) (Reason, error) {
-	var found Reason
-	err := c.withSession(ctx, func(s *coordinator.Session) error {
-		found = Reason{}
+	return fetch(ctx, c, "find out why tasks are waiting", func(s *coordinator.Session) (Reason, error) {
 		ids = ids[:min(len(ids), maxExplained)]
 		assignments, err := taskstore.Locate(ctx, s, c.master.holders, ids)
 		if err != nil {
-			return err
+			return Reason{}, err
 		}
 		o, others := Outlook{}, maxOthers
 		for _, id := range ids {
@@ -319,31 +317,26 @@ func (c *Client) WaitsFor(ctx context.Context, ids ...task.ID) (Reason, error) {
 				t, err = c.loadInto(ctx, s, id, &o)
 			}
 			if err != nil && !errors.Is(err, ErrNoTask) {
-				return err
+				return Reason{}, err
 			}
 			if !o.waits() {
 				continue
 			}
 			if err := c.readObstacles(ctx, s, t, &o); err != nil {
-				return err
+				return Reason{}, err
 			}
 			if others, err = o.readUntilFit(ctx, s, others); err != nil {
-				return err
+				return Reason{}, err
 			}
 			if hasOrderKey(o.Task.Spec) || len(o.Reasons(time.Now())) == 0 {
 				c.master.readPosition(ctx, s, &o)
 			}
 			if reasons := o.Reasons(time.Now()); len(reasons) > 0 {
-				found = reasons[0]
-				return nil
+				return reasons[0], nil
 			}
 		}
-		return nil
+		return Reason{}, nil
 	})
-	if err != nil {
-		return Reason{}, fmt.Errorf("submit: find out why tasks are waiting: %w", err)
-	}
-	return found, nil
 }
 
 // Obstacle is like [Client.WaitsFor], but returns only the kind of reason.

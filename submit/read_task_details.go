@@ -115,15 +115,9 @@ func (c *Client) inspect(ctx context.Context, id task.ID, depth diagnosisDepth) 
 // Specs returns the given tasks with their specs, in the order of ids, without reading their
 // attempts. It omits tasks that do not exist.
 func (c *Client) Specs(ctx context.Context, ids []task.ID) ([]Task, error) {
-	var tasks []Task
-	err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
-		tasks, err = readTasks(ctx, s, ids, nil)
-		return err
+	return fetch(ctx, c, "read tasks", func(s *coordinator.Session) ([]Task, error) {
+		return readTasks(ctx, s, ids, nil)
 	})
-	if err != nil {
-		return nil, fmt.Errorf("submit: read tasks: %w", err)
-	}
-	return tasks, nil
 }
 
 // Starts returns the earliest start time of a waiting task that was scheduled for later, by the

@@ -65,35 +65,26 @@ func newSchedule(name string, data []byte, stat coordinator.Stat, times int) Sch
 
 // Schedules returns all schedules, sorted by name, each with its next run time.
 func (c *Client) Schedules(ctx context.Context) (all []Schedule, err error) {
-	err = c.withSession(ctx, func(s *coordinator.Session) error {
+	return fetch(ctx, c, "list schedules", func(s *coordinator.Session) ([]Schedule, error) {
 		names, err := children(ctx, s, task.SchedulesPath)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		slices.Sort(names)
-		all, err = readSchedules(ctx, s, names, 1)
-		return err
+		return readSchedules(ctx, s, names, 1)
 	})
-	if err != nil {
-		return nil, fmt.Errorf("submit: list schedules: %w", err)
-	}
-	return all, nil
 }
 
 // Schedule returns one schedule with its next five run times. The error wraps [ErrNoSchedule] if
 // the schedule does not exist.
 func (c *Client) Schedule(ctx context.Context, name string) (Schedule, error) {
-	var all []Schedule
-	err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
-		if all, err = readSchedules(ctx, s, []string{name}, nextTimes); err == nil && len(all) == 0 {
-			err = ErrNoSchedule
+	return fetch(ctx, c, fmt.Sprintf("%.100q", name), func(s *coordinator.Session) (Schedule, error) {
+		all, err := readSchedules(ctx, s, []string{name}, nextTimes)
+		if len(all) == 0 {
+			return Schedule{}, cmp.Or(err, ErrNoSchedule)
 		}
-		return err
+		return all[0], nil
 	})
-	if err != nil {
-		return Schedule{}, fmt.Errorf("submit: %.100q: %w", name, err)
-	}
-	return all[0], nil
 }
 
 // readSchedules reads the named schedules and their last tasks. It omits schedules that do not

@@ -135,14 +135,10 @@ func (c *Client) SealSchedule(ctx context.Context, name string, s task.Schedule)
 // storedValues returns all blocks of the array's values, without decoding them.
 func (a *Array) storedValues(ctx context.Context) ([][]byte, error) {
 	blocks := make([][]byte, len(a.Spec.Array.Values))
-	err := a.withSession(ctx, func(s *coordinator.Session) (err error) {
+	return fetch(ctx, a, "values of "+string(a.id), func(s *coordinator.Session) (_ [][]byte, err error) {
 		for k := 0; k < len(blocks) && err == nil; k++ {
 			blocks[k], err = taskstore.Values.Read(ctx, s, a.id, k)
 		}
-		return err
+		return blocks, err
 	})
-	if err != nil {
-		return nil, fmt.Errorf("submit: values of %s: %w", a.id, err)
-	}
-	return blocks, nil
 }

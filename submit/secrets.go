@@ -133,12 +133,12 @@ func (c *Client) RemoveSecret(ctx context.Context, name string) error {
 
 // Secrets lists the secrets that the caller's tasks can use, sorted by name.
 func (c *Client) Secrets(ctx context.Context) (all []Secret, err error) {
-	err = c.withSession(ctx, func(s *coordinator.Session) error {
-		all = []Secret{}
+	return fetch(ctx, c, "list secrets", func(s *coordinator.Session) ([]Secret, error) {
+		all := []Secret{}
 		for _, owner := range slices.Compact([]string{secretOwner(ctx), ""}) {
 			names, err := children(ctx, s, secret.Dir(owner))
 			if err != nil {
-				return err
+				return nil, err
 			}
 			for _, name := range names {
 				stat, exists, err := s.Exists(ctx, secret.Path(owner, name))
@@ -146,17 +146,13 @@ func (c *Client) Secrets(ctx context.Context) (all []Secret, err error) {
 				case errors.Is(err, coordinator.ErrNoAuth):
 					all = append(all, Secret{Name: name, Owner: owner})
 				case err != nil:
-					return err
+					return nil, err
 				case exists:
 					all = append(all, Secret{Name: name, Owner: owner, Updated: stat.Mtime.UTC()})
 				}
 			}
 		}
-		return nil
+		slices.SortStableFunc(all, func(a, b Secret) int { return cmp.Compare(a.Name, b.Name) })
+		return all, nil
 	})
-	if err != nil {
-		return nil, fmt.Errorf("submit: list secrets: %w", err)
-	}
-	slices.SortStableFunc(all, func(a, b Secret) int { return cmp.Compare(a.Name, b.Name) })
-	return all, nil
 }

@@ -179,9 +179,9 @@ func (h *Handle) progressAt(ctx context.Context, at location) (task.Progress, er
 // Running returns how many of the given tasks are running, and counts each running element of an
 // array. It may read znodes of every worker, so call it at most once per second.
 func (c *Client) Running(ctx context.Context, ids []task.ID) (n int, err error) {
-	err = c.withSession(ctx, func(s *coordinator.Session) error {
+	return fetch(ctx, c, "count running tasks", func(s *coordinator.Session) (int, error) {
 		assignments, err := taskstore.Locate(ctx, s, c.master.holders, ids)
-		n = 0
+		n := 0
 		for _, id := range ids {
 			if o := assignments[id]; o.Elements > 0 {
 				n += o.Elements
@@ -189,12 +189,8 @@ func (c *Client) Running(ctx context.Context, ids []task.ID) (n int, err error) 
 				n++
 			}
 		}
-		return err
+		return n, err
 	})
-	if err != nil {
-		err = fmt.Errorf("submit: count running tasks: %w", err)
-	}
-	return n, err
 }
 
 // A RunningElement is an array element that is running on a worker.

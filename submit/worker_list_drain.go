@@ -54,15 +54,9 @@ func (w Worker) acceptsTasks() bool { return w.Alive && !w.Draining && !w.Draine
 // Workers lists the workers and their assignments, sorted by instance. It includes dead workers
 // whose tasks the master has not reassigned yet.
 func (c *Client) Workers(ctx context.Context) ([]Worker, error) {
-	var workers []Worker
-	err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
-		workers, err = readWorkers(ctx, s)
-		return err
+	return fetch(ctx, c, "list workers", func(s *coordinator.Session) ([]Worker, error) {
+		return readWorkers(ctx, s)
 	})
-	if err != nil {
-		return nil, fmt.Errorf("submit: list workers: %w", err)
-	}
-	return workers, nil
 }
 
 func readWorkers(ctx context.Context, s *coordinator.Session) ([]Worker, error) {
@@ -142,15 +136,10 @@ func children(ctx context.Context, s *coordinator.Session, path string) ([]strin
 
 // Leads reports whether there is an active master.
 func (c *Client) Leads(ctx context.Context) (bool, error) {
-	var leads bool
-	err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
-		_, leads, err = s.Exists(ctx, task.MasterPath)
-		return err
+	return fetch(ctx, c, "check for an active master", func(s *coordinator.Session) (bool, error) {
+		_, leads, err := s.Exists(ctx, task.MasterPath)
+		return leads, err
 	})
-	if err != nil {
-		return false, fmt.Errorf("submit: check for an active master: %w", err)
-	}
-	return leads, nil
 }
 
 // ErrNoWorker reports that no registered worker has the given name.
@@ -162,20 +151,22 @@ var ErrNoWorker = errors.New("submit: no such worker")
 // moments. The error wraps [ErrNoWorker] if no worker matches, and [ErrNotUnderstood] if the master
 // does not support draining. A drain with a reason also applies to later instances with the same name.
 func (c *Client) Drain(ctx context.Context, name string, d task.Drain) ([]Worker, error) {
-	var drained []Worker
-	err := c.withSession(ctx, func(s *coordinator.Session) error {
-		drained = nil
+	verb := "drain"
+	if !d.Draining {
+		verb = "undrain"
+	}
+	return fetch(ctx, c, fmt.Sprintf("%s %.100q", verb, name), func(s *coordinator.Session) (drained []Worker, _ error) {
 		if _, err := c.checkMasterSupports(ctx, s, []string{task.WordDrain}); err != nil {
-			return err
+			return nil, err
 		}
 		// The record is written first, so that an instance that registers concurrently either reads it or is listed.
 		isRecorded, err := drainNode(ctx, s, name, &d)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		workers, err := readWorkers(ctx, s)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		for _, w := range workers {
 			if !w.Alive && !isRecorded || w.Instance != name && w.Name != name && task.InstanceName(w.Instance) != name {
@@ -184,24 +175,16 @@ func (c *Client) Drain(ctx context.Context, name string, d task.Drain) ([]Worker
 			if err := updateWorkerRecord(ctx, s, w.Instance, d.Update); errors.Is(err, coordinator.ErrNoNode) {
 				continue // the worker left after it was listed
 			} else if err != nil {
-				return err
+				return nil, err
 			}
 			w.Drained = d.Draining
 			drained = append(drained, w)
 		}
 		if len(drained) == 0 && !isRecorded {
-			return ErrNoWorker
+			return nil, ErrNoWorker
 		}
-		return nil
+		return drained, nil
 	})
-	if err != nil {
-		verb := "drain"
-		if !d.Draining {
-			verb = "undrain"
-		}
-		return nil, fmt.Errorf("submit: %s %.100q: %w", verb, name, err)
-	}
-	return drained, nil
 }
 
 // updateWorkerRecord rewrites the record that holds a worker's drain setting and signal requests. It retries

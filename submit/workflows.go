@@ -212,25 +212,21 @@ func (t *groupSubmit) findSteps(ctx context.Context) (found bool, err error) {
 // deleted has only an ID. The list is empty if the steps have not all been created. The error wraps
 // [ErrNoWorkflow] if the task is not a workflow.
 func (c *Client) Steps(ctx context.Context, id task.ID) (steps []Task, err error) {
-	err = c.withSession(ctx, func(s *coordinator.Session) error {
+	return fetch(ctx, c, string(id), func(s *coordinator.Session) ([]Task, error) {
 		m, err := readManifest(ctx, s, id)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		ids := m.IDs()
 		found, err := c.locateTasks(ctx, s, ids)
-		steps = make([]Task, len(ids))
+		steps := make([]Task, len(ids))
 		for i, id := range ids {
 			if steps[i].ID = id; len(found) > 0 && found[0].ID == id {
 				steps[i], found = found[0], found[1:]
 			}
 		}
-		return err
+		return steps, err
 	})
-	if err != nil {
-		return nil, fmt.Errorf("submit: %s: %w", id, err)
-	}
-	return steps, nil
 }
 
 // readManifest reads a workflow's manifest from /tasks or the history. It returns the zero Manifest if
