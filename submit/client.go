@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -175,6 +176,34 @@ func fetch[T any](ctx context.Context, from sessionSource, what string, read fun
 		return zero, fmt.Errorf("submit: %s: %w", what, err)
 	}
 	return value, nil
+}
+
+// writeConflicts lists the errors of a write that has lost a race with another client.
+var writeConflicts = []error{coordinator.ErrBadVersion, coordinator.ErrNodeExists, coordinator.ErrNoNode}
+
+// update is like withSession, but also repeats the idempotent write after a lost reply or one of the given conflicts.
+func (c *Client) update(ctx context.Context, conflicts []error, write func(*coordinator.Session) error) error {
+	for pause := newBackoff(); ; {
+		err := c.withSession(ctx, write)
+		isConflict := slices.ContainsFunc(conflicts, func(conflict error) bool { return errors.Is(err, conflict) })
+		if !isConflict && !errors.Is(err, coordinator.ErrUnknownOutcome) || pause.Wait(ctx) != nil {
+			return err
+		}
+	}
+}
+
+// deletion returns a write for [Client.update] that deletes a znode, or returns the "missing" error.
+func deletion(ctx context.Context, path string, missing error) func(*coordinator.Session) error {
+	return func(s *coordinator.Session) error {
+		err := s.Delete(ctx, path, coordinator.AnyVersion)
+		switch {
+		case errors.Is(err, coordinator.ErrNoNode):
+			return missing
+		case errors.Is(err, coordinator.ErrUnknownOutcome):
+			missing = nil // this try may have deleted the znode
+		}
+		return err
+	}
 }
 
 // checkChroot returns [ErrNoQueue] if the chroot does not exist. A positive result is cached.

@@ -72,16 +72,9 @@ func readOwnerLimits(ctx context.Context, s *coordinator.Session) (map[string]ow
 // set, it removes the stored limits. It retries until ctx is done. The error wraps [ErrNotUnderstood]
 // if the master does not support limits for owners.
 func (c *Client) SetOwnerLimits(ctx context.Context, name string, l owners.Limits) error {
-	for pause := newBackoff(); ; {
-		err := c.withSession(ctx, func(s *coordinator.Session) error { return c.writeOwnerLimits(ctx, s, name, l) })
-		if err == nil {
-			break
-		}
-		again := slices.ContainsFunc([]error{coordinator.ErrUnknownOutcome, coordinator.ErrBadVersion, coordinator.ErrNodeExists, coordinator.ErrNoNode},
-			func(e error) bool { return errors.Is(err, e) })
-		if !again || pause.Wait(ctx) != nil {
-			return fmt.Errorf("submit: set the limits of owner %s: %w", name, err)
-		}
+	err := c.update(ctx, writeConflicts, func(s *coordinator.Session) error { return c.writeOwnerLimits(ctx, s, name, l) })
+	if err != nil {
+		return fmt.Errorf("submit: set the limits of owner %s: %w", name, err)
 	}
 	if l.MaxWaiting != nil {
 		c.awaitWaitingLimit(ctx, backlog.Scope{Kind: backlog.KindOwner, Name: name}, backlog.Usage{Tasks: int64(*l.MaxWaiting)})

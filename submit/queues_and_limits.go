@@ -90,33 +90,23 @@ func (c *Client) SetQueue(ctx context.Context, name string, change func(*task.Qu
 		change(q)
 		limitChanged = limitChanged || q.MaxWaiting != old.MaxWaiting || q.MaxWaitingBytes != old.MaxWaitingBytes
 	}
-	pause := newBackoff()
-	for {
-		err = c.withSession(ctx, func(s *coordinator.Session) (err error) {
-			if _, err = c.checkMasterSupports(ctx, s, capabilities); err == nil {
-				q, err = setQueue(ctx, s, name, noting)
-			}
-			return err
-		})
-		if err == nil && limitChanged {
-			c.awaitWaitingLimit(ctx, backlog.Scope{Kind: backlog.KindQueue, Name: name}, backlog.Usage{Tasks: q.MaxWaiting, Bytes: q.MaxWaitingBytes})
+	err = c.update(ctx, writeConflicts, func(s *coordinator.Session) (err error) {
+		if _, err = c.checkMasterSupports(ctx, s, capabilities); err == nil {
+			q, err = setQueue(ctx, s, name, noting)
 		}
-		if err == nil {
-			return q, nil
-		}
-		// Retrying after an unknown outcome is safe, because the write is idempotent.
-		again := errors.Is(err, errQueueChanged) || errors.Is(err, coordinator.ErrUnknownOutcome)
-		if !again || pause.Wait(ctx) != nil {
-			return task.Queue{}, fmt.Errorf("submit: set queue %s: %w", name, err)
-		}
+		return err
+	})
+	if err != nil {
+		return task.Queue{}, fmt.Errorf("submit: set queue %s: %w", name, err)
 	}
+	if limitChanged {
+		c.awaitWaitingLimit(ctx, backlog.Scope{Kind: backlog.KindQueue, Name: name}, backlog.Usage{Tasks: q.MaxWaiting, Bytes: q.MaxWaitingBytes})
+	}
+	return q, nil
 }
 
 // queueCapabilities lists the capabilities that a master needs to apply queue settings.
 var queueCapabilities = task.Spec{Queue: "any"}.WithRequires().Requires
-
-// errQueueChanged reports that another client changed the queue's settings after they were read.
-var errQueueChanged = errors.New("submit: the queue was changed concurrently")
 
 // setQueue makes one read-modify-write attempt for SetQueue.
 func setQueue(ctx context.Context, s *coordinator.Session, name string, change func(*task.Queue)) (task.Queue, error) {
@@ -140,11 +130,8 @@ func setQueue(ctx context.Context, s *coordinator.Session, name string, change f
 		_, err = s.Create(ctx, path, data, coordinator.Persistent)
 		if errors.Is(err, coordinator.ErrNoNode) { // no master has created /queues yet
 			_, root := s.Create(ctx, task.QueuesPath, nil, coordinator.Persistent)
-			err = cmp.Or(root, errQueueChanged)
+			err = cmp.Or(root, err)
 		}
-	}
-	if errors.Is(err, coordinator.ErrBadVersion) || errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNodeExists) {
-		err = errQueueChanged
 	}
 	return q, err
 }
@@ -222,7 +209,8 @@ func (m *masterClient) readLimits(ctx context.Context, s *coordinator.Session, n
 // applies the change within moments, and running tasks are not affected. The error wraps
 // [ErrNotUnderstood] if the master does not support limits.
 func (c *Client) SetLimit(ctx context.Context, name string, l task.Limit) error {
-	return c.changeLimit(ctx, "set", name, func(s *coordinator.Session, path string) error {
+	return c.changeLimit(ctx, "set", name, func(s *coordinator.Session) error {
+		path := task.LimitPath(name)
 		capabilities := task.Spec{Needs: task.Amounts{name: 1}}.WithRequires().Requires
 		if _, err := c.checkMasterSupports(ctx, s, capabilities); err != nil {
 			return err
@@ -238,7 +226,7 @@ func (c *Client) SetLimit(ctx context.Context, name string, l task.Limit) error 
 			_, err = s.Create(ctx, path, l.Update(nil), coordinator.Persistent)
 			if errors.Is(err, coordinator.ErrNoNode) { // no master has created /limits yet
 				_, root := s.Create(ctx, task.LimitsPath, nil, coordinator.Persistent)
-				err = cmp.Or(root, errLimitChanged)
+				err = cmp.Or(root, err)
 			}
 		}
 		return err
@@ -251,39 +239,17 @@ var ErrNoLimit = errors.New("submit: no such limit")
 // RemoveLimit removes a cluster-wide limit. The name then refers to a per-worker resource again.
 // The error wraps [ErrNoLimit] if the limit does not exist.
 func (c *Client) RemoveLimit(ctx context.Context, name string) error {
-	tried := false
-	return c.changeLimit(ctx, "remove", name, func(s *coordinator.Session, path string) error {
-		err := s.Delete(ctx, path, coordinator.AnyVersion)
-		switch {
-		case errors.Is(err, coordinator.ErrNoNode) && tried: // an earlier try succeeded, but its reply was lost
-			return nil
-		case errors.Is(err, coordinator.ErrNoNode):
-			return ErrNoLimit
-		}
-		tried = true
-		return err
-	})
+	return c.changeLimit(ctx, "remove", name, deletion(ctx, task.LimitPath(name), ErrNoLimit))
 }
-
-// errLimitChanged reports that another client changed the limit after it was read.
-var errLimitChanged = errors.New("submit: the limit was changed concurrently")
 
 // changeLimit calls the "change" function and retries it until it succeeds. The function must be
 // idempotent.
-func (c *Client) changeLimit(ctx context.Context, verb, name string, change func(s *coordinator.Session, path string) error) error {
+func (c *Client) changeLimit(ctx context.Context, verb, name string, change func(*coordinator.Session) error) error {
 	if err := task.CheckLimit(name); err != nil {
 		return fmt.Errorf("submit: %w", err)
 	}
-	pause := newBackoff()
-	for {
-		err := c.withSession(ctx, func(s *coordinator.Session) error { return change(s, task.LimitPath(name)) })
-		if err == nil {
-			return nil
-		}
-		again := slices.ContainsFunc([]error{errLimitChanged, coordinator.ErrUnknownOutcome, coordinator.ErrBadVersion, coordinator.ErrNodeExists, coordinator.ErrNoNode},
-			func(e error) bool { return errors.Is(err, e) })
-		if !again || pause.Wait(ctx) != nil {
-			return fmt.Errorf("submit: %s limit %s: %w", verb, name, err)
-		}
+	if err := c.update(ctx, writeConflicts, change); err != nil {
+		return fmt.Errorf("submit: %s limit %s: %w", verb, name, err)
 	}
+	return nil
 }

@@ -149,65 +149,58 @@ func (c *Client) SetSchedule(ctx context.Context, name string, change func(s *ta
 		return before, false, fmt.Errorf("submit: %w", err)
 	}
 	first := true
-	pause := newBackoff()
-	for {
-		err := c.withSession(ctx, func(s *coordinator.Session) error {
-			if _, err := c.checkMasterSupports(ctx, s, []string{task.WordSchedule}); err != nil {
-				return err
-			}
-			data, stat, err := s.Get(ctx, task.SchedulePath(name))
-			existing := err == nil
-			if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
-				return err
-			}
-			now, _ := task.ParseSchedule(data) // an invalid schedule can still be replaced
-			if first {
-				before, exists, first = now, existing, false
-			}
-			if existing {
-				if err := saveImplied(ctx, s, &now, stat); err != nil {
-					return err
-				}
-			}
-			if err := change(&now, existing); err != nil {
-				return err
-			}
-			_, parseErr := timetable.Parse(now.Cron, now.Zone)
-			if err := cmp.Or(now.Validate(), parseErr); err != nil {
-				return err
-			}
-			if !now.Paused && cronsyntax.NeedsCapability(now.Cron) {
-				if _, err := c.checkMasterSupports(ctx, s, []string{cronsyntax.Capability}); err != nil {
-					return err
-				}
-			}
-			spec, _ := task.ParseSpec([]byte(now.Spec))
-			if !now.Paused && now.Spec != before.Spec { // An older master would fail every run.
-				if _, err := c.checkMasterSupports(ctx, s, spec.Requires); err != nil {
-					return err
-				}
-			}
-			if !now.Paused && (now.Jitter > 0 || slices.Contains(spec.Requires, task.WordWorkflow)) {
-				if _, err := c.checkMasterSupports(ctx, s, []string{task.WordWorkflow}); err != nil {
-					return err
-				}
-			}
-			if now.Spec != before.Spec {
-				if err := c.checkWebhooks(ctx, s, now.Spec); err != nil {
-					return err
-				}
-			}
-			return writeSchedule(ctx, s, name, now.Update(data), stat.Version, existing)
-		})
-		if err == nil {
-			return before, exists, nil
+	err = c.update(ctx, []error{errScheduleChanged}, func(s *coordinator.Session) error {
+		if _, err := c.checkMasterSupports(ctx, s, []string{task.WordSchedule}); err != nil {
+			return err
 		}
-		// Retrying after an unknown outcome is safe, because the write is idempotent.
-		again := errors.Is(err, errScheduleChanged) || errors.Is(err, coordinator.ErrUnknownOutcome)
-		if !again || pause.Wait(ctx) != nil {
-			return before, exists, fmt.Errorf("submit: schedule %s: %w", name, err)
+		data, stat, err := s.Get(ctx, task.SchedulePath(name))
+		existing := err == nil
+		if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+			return err
 		}
+		now, _ := task.ParseSchedule(data) // an invalid schedule can still be replaced
+		if first {
+			before, exists, first = now, existing, false
+		}
+		if existing {
+			if err := saveImplied(ctx, s, &now, stat); err != nil {
+				return err
+			}
+		}
+		if err := change(&now, existing); err != nil {
+			return err
+		}
+		_, parseErr := timetable.Parse(now.Cron, now.Zone)
+		if err := cmp.Or(now.Validate(), parseErr); err != nil {
+			return err
+		}
+		if !now.Paused && cronsyntax.NeedsCapability(now.Cron) {
+			if _, err := c.checkMasterSupports(ctx, s, []string{cronsyntax.Capability}); err != nil {
+				return err
+			}
+		}
+		spec, _ := task.ParseSpec([]byte(now.Spec))
+		if !now.Paused && now.Spec != before.Spec { // An older master would fail every run.
+			if _, err := c.checkMasterSupports(ctx, s, spec.Requires); err != nil {
+				return err
+			}
+		}
+		if !now.Paused && (now.Jitter > 0 || slices.Contains(spec.Requires, task.WordWorkflow)) {
+			if _, err := c.checkMasterSupports(ctx, s, []string{task.WordWorkflow}); err != nil {
+				return err
+			}
+		}
+		if now.Spec != before.Spec {
+			if err := c.checkWebhooks(ctx, s, now.Spec); err != nil {
+				return err
+			}
+		}
+		return writeSchedule(ctx, s, name, now.Update(data), stat.Version, existing)
+	})
+	if err != nil {
+		err = fmt.Errorf("submit: schedule %s: %w", name, err)
 	}
+	return before, exists, err
 }
 
 // errScheduleChanged reports that the master or another client changed the schedule after it was
@@ -244,22 +237,7 @@ func writeSchedule(ctx context.Context, s *coordinator.Session, name string, dat
 // DeleteSchedule deletes a schedule. Tasks that the schedule has created are not affected. The
 // error wraps [ErrNoSchedule] if the schedule does not exist.
 func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
-	tried := false
-	err := c.withSession(ctx, func(s *coordinator.Session) error {
-		for {
-			err := s.Delete(ctx, task.SchedulePath(name), coordinator.AnyVersion)
-			switch {
-			case errors.Is(err, coordinator.ErrUnknownOutcome) && ctx.Err() == nil:
-				tried = true
-				continue
-			case errors.Is(err, coordinator.ErrNoNode) && tried:
-				return nil
-			case errors.Is(err, coordinator.ErrNoNode):
-				return ErrNoSchedule
-			}
-			return err
-		}
-	})
+	err := c.update(ctx, nil, deletion(ctx, task.SchedulePath(name), ErrNoSchedule))
 	if err != nil {
 		return fmt.Errorf("submit: delete schedule %.100q: %w", name, err)
 	}

@@ -41,17 +41,12 @@ func (c *Client) SetSecret(ctx context.Context, name, value string) error {
 	if err := cmp.Or(checkSecretPath(owner, name), secret.CheckValue(value)); err != nil {
 		return fmt.Errorf("submit: %w", err)
 	}
-	err := c.withSession(ctx, func(s *coordinator.Session) error {
-		for {
-			_, err := s.Set(ctx, secret.Path(owner, name), []byte(value), coordinator.AnyVersion)
-			if errors.Is(err, coordinator.ErrNoNode) {
-				err = c.createSecret(ctx, s, owner, name, value)
-			}
-			again := errors.Is(err, coordinator.ErrNodeExists) || errors.Is(err, coordinator.ErrUnknownOutcome)
-			if !again || ctx.Err() != nil {
-				return err
-			}
+	err := c.update(ctx, []error{coordinator.ErrNodeExists}, func(s *coordinator.Session) error {
+		_, err := s.Set(ctx, secret.Path(owner, name), []byte(value), coordinator.AnyVersion)
+		if errors.Is(err, coordinator.ErrNoNode) {
+			err = c.createSecret(ctx, s, owner, name, value)
 		}
+		return err
 	})
 	if err != nil {
 		return fmt.Errorf("submit: set secret %s: %w", name, err)
@@ -114,18 +109,11 @@ func (c *Client) RemoveSecret(ctx context.Context, name string) error {
 	if err := checkSecretPath(owner, name); err != nil {
 		return fmt.Errorf("submit: %w", err)
 	}
-	tried := false
-	err := c.withSession(ctx, func(s *coordinator.Session) error {
-		err := s.Delete(ctx, secret.Path(owner, name), coordinator.AnyVersion)
-		for errors.Is(err, coordinator.ErrUnknownOutcome) && ctx.Err() == nil {
-			tried, err = true, s.Delete(ctx, secret.Path(owner, name), coordinator.AnyVersion)
-		}
-		return err
-	})
+	err := c.update(ctx, nil, deletion(ctx, secret.Path(owner, name), ErrNoSecret))
 	switch {
-	case err == nil, errors.Is(err, coordinator.ErrNoNode) && tried:
+	case err == nil:
 		return nil
-	case errors.Is(err, coordinator.ErrNoNode):
+	case errors.Is(err, ErrNoSecret):
 		return fmt.Errorf("%w: %s", ErrNoSecret, name)
 	}
 	return fmt.Errorf("submit: remove secret %s: %w", name, err)
