@@ -12,11 +12,7 @@ import (
 
 // readTolerance returns the longest disconnection tolerance among the named assignments of a worker.
 func readTolerance(ctx context.Context, s *coordinator.Session, instance string, names []string) (longest time.Duration) {
-	paths := make([]string, len(names))
-	for i, name := range names {
-		paths[i] = task.AssignmentPath(instance, task.ID(name))
-	}
-	for _, got := range s.GetEach(ctx, paths) { // An assignment that is gone has no tolerance.
+	for _, got := range getChildren(ctx, s, task.AssignmentsPath(instance), names) { // An assignment that is gone has no tolerance.
 		longest = max(longest, time.Duration(task.ParseAssignment(got.Bytes).LostAfter))
 	}
 	return longest

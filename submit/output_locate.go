@@ -85,12 +85,8 @@ func (c *Client) locateWorkers(ctx context.Context, instances ...string) (all []
 				return err
 			}
 		}
-		paths := make([]string, len(names))
-		for i, name := range names {
-			paths[i] = task.WorkerPath(name)
-		}
 		all = nil
-		for i, got := range s.GetEach(ctx, paths) {
+		for i, got := range getChildren(ctx, s, task.WorkersPath, names) {
 			if errors.Is(got.Err, coordinator.ErrNoNode) {
 				continue
 			}

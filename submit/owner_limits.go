@@ -20,7 +20,7 @@ func (c *Client) Owners(ctx context.Context) (all []owners.State, counted bool, 
 	var limits map[string]owners.Limits
 	var states []owners.State
 	err = c.withSession(ctx, func(s *coordinator.Session) (err error) {
-		if limits, err = readOwnerLimits(ctx, s); err != nil {
+		if limits, err = readRecords(ctx, s, owners.Path, owners.Parse); err != nil {
 			return err
 		}
 		ctx, cancel := context.WithTimeout(ctx, shortQueryTimeout)
@@ -46,26 +46,6 @@ func (c *Client) Owners(ctx context.Context) (all []owners.State, counted bool, 
 		all = append(all, state)
 	}
 	return all, counted, nil
-}
-
-func readOwnerLimits(ctx context.Context, s *coordinator.Session) (map[string]owners.Limits, error) {
-	names, err := children(ctx, s, owners.Path)
-	if err != nil {
-		return nil, err
-	}
-	paths := make([]string, len(names))
-	for i, name := range names {
-		paths[i] = owners.Path + "/" + name
-	}
-	limits := make(map[string]owners.Limits)
-	for i, got := range s.GetEach(ctx, paths) {
-		if got.Err == nil {
-			limits[names[i]] = owners.Parse(got.Bytes)
-		} else if !errors.Is(got.Err, coordinator.ErrNoNode) {
-			return nil, got.Err
-		}
-	}
-	return limits, nil
 }
 
 // SetOwnerLimits stores the limits that are set in l, for an owner or for [owners.Default]. If none is

@@ -47,21 +47,7 @@ func (m *masterClient) countQueues(ctx context.Context, s *coordinator.Session) 
 
 // readQueues returns the stored settings of all queues.
 func readQueues(ctx context.Context, s *coordinator.Session) (map[string]task.Queue, error) {
-	names, err := children(ctx, s, task.QueuesPath)
-	if err != nil {
-		return nil, err
-	}
-	settings := make(map[string]task.Queue)
-	for _, name := range names {
-		data, _, err := s.Get(ctx, task.QueuePath(name))
-		if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
-			return nil, err
-		}
-		if err == nil {
-			settings[name] = task.ParseQueue(data)
-		}
-	}
-	return settings, nil
+	return readRecords(ctx, s, task.QueuesPath, task.ParseQueue)
 }
 
 // SetQueue calls the "change" function on a queue's settings, stores them, and returns the new

@@ -24,21 +24,15 @@ import (
 func (c *Client) remoteProgress(ctx context.Context) (all map[progressKey]task.Progress, err error) {
 	err = c.withSession(ctx, func(s *coordinator.Session) error {
 		instances, err := children(ctx, s, lease.Dir)
-		paths := make([]string, len(instances))
-		for i, instance := range instances {
-			paths[i] = lease.Path(instance)
-		}
-		if all = make(map[progressKey]task.Progress); len(paths) == 0 {
-			return err
-		}
-		for i, got := range s.GetEach(ctx, paths) {
+		all = make(map[progressKey]task.Progress)
+		for i, got := range getChildren(ctx, s, lease.Dir, instances) {
 			var reports []task.Progress
 			_ = json.Unmarshal(lease.Parse(got.Bytes).Progress, &reports) // Progress is optional.
 			for _, p := range reports {
 				all[progressKey{instances[i], p.Task}] = p
 			}
 		}
-		return nil
+		return err
 	})
 	return all, err
 }

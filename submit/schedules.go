@@ -13,7 +13,6 @@ import (
 	"github.com/mwqueue/mw/internal/syntax/cronsyntax"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/timetable"
-	"golang.org/x/sync/errgroup"
 )
 
 // ErrNoSchedule reports that no schedule has the given name.
@@ -94,29 +93,17 @@ func readSchedules(ctx context.Context, s *coordinator.Session, names []string, 
 	if err != nil {
 		return nil, err
 	}
-	all := make([]Schedule, len(names))
-	g, reading := errgroup.WithContext(ctx)
-	g.SetLimit(readsInFlight)
-	for i, name := range names {
-		g.Go(func() error {
-			data, stat, err := s.Get(reading, task.SchedulePath(name))
-			switch {
-			case errors.Is(err, coordinator.ErrNoNode):
-				return nil
-			case errors.Is(err, coordinator.ErrNoAuth): // one unreadable schedule must not fail the whole listing
-				all[i] = Schedule{Name: name, Err: err}
-				return nil
-			case err != nil:
-				return err
-			}
-			all[i] = newSchedule(name, data, stat, times)
-			return nil
-		})
+	all := make([]Schedule, 0, len(names))
+	for i, got := range getChildren(ctx, s, task.SchedulesPath, names) {
+		switch {
+		case got.Err == nil:
+			all = append(all, newSchedule(names[i], got.Bytes, got.Stat, times))
+		case errors.Is(got.Err, coordinator.ErrNoAuth): // one unreadable schedule must not fail the whole listing
+			all = append(all, Schedule{Name: names[i], Err: got.Err})
+		case !errors.Is(got.Err, coordinator.ErrNoNode):
+			return nil, got.Err
+		}
 	}
-	if err := g.Wait(); err != nil {
-		return nil, err
-	}
-	all = slices.DeleteFunc(all, func(s Schedule) bool { return s.Name == "" })
 	var ids []task.ID
 	for _, s := range all {
 		if s.Task != "" {

@@ -14,12 +14,8 @@ func (v *eventPoll) findHealthChanges(ctx context.Context) error {
 	if err != nil {
 		return ignoreUnreadable(err)
 	}
-	paths := make([]string, len(names))
-	for i, name := range names {
-		paths[i] = workerhealth.Path + "/" + name
-	}
 	now := make(map[string]int64, len(names))
-	for i, got := range v.s.GetEach(ctx, paths) {
+	for i, got := range getChildren(ctx, v.s, workerhealth.Path, names) {
 		if err := ignoreUnreadable(got.Err); err != nil {
 			return err
 		}

@@ -134,6 +134,29 @@ func children(ctx context.Context, s *coordinator.Session, path string) ([]strin
 	return names, err
 }
 
+// getChildren reads the data of the named children of a znode.
+func getChildren(ctx context.Context, s *coordinator.Session, parent string, names []string) []coordinator.Got {
+	paths := make([]string, len(names))
+	for i, name := range names {
+		paths[i] = parent + "/" + name
+	}
+	return s.GetEach(ctx, paths)
+}
+
+// readRecords parses the data of all children of a znode, by name.
+func readRecords[T any](ctx context.Context, s *coordinator.Session, parent string, parse func([]byte) T) (map[string]T, error) {
+	names, err := children(ctx, s, parent)
+	records := make(map[string]T)
+	for i, got := range getChildren(ctx, s, parent, names) {
+		if got.Err == nil {
+			records[names[i]] = parse(got.Bytes)
+		} else if !errors.Is(got.Err, coordinator.ErrNoNode) {
+			return nil, got.Err
+		}
+	}
+	return records, err
+}
+
 // Leads reports whether there is an active master.
 func (c *Client) Leads(ctx context.Context) (bool, error) {
 	return fetch(ctx, c, "check for an active master", func(s *coordinator.Session) (bool, error) {
