@@ -170,11 +170,9 @@ func (c *Client) matchOnMaster(ctx context.Context, s *coordinator.Session, q Qu
 	if err != nil || stat.NumChildren <= 2*newestTasks {
 		return nil, false, err
 	}
-	queryCtx, cancel := context.WithTimeout(ctx, longQueryTimeout)
-	defer cancel()
 	query := url.Values{"below": {fmt.Sprint(uint32(next))}, "queue": {q.Queue}, "owner": {q.Owner}, "state": q.States}
 	var m bulk.Match
-	err = c.master.query(queryCtx, s, "/match?"+query.Encode(), &m)
+	err = c.master.queryWithin(ctx, s, longQueryTimeout, "/match?"+query.Encode(), &m)
 	unseen := int(uint32(next) - m.Next)
 	if err != nil || m.Tree != stat.Czxid || m.Owner != q.Owner || unseen > stat.NumChildren {
 		c.log.Debug().Err(err).Msg("cannot match tasks on the master")

@@ -308,9 +308,7 @@ func (m *masterClient) endedSince(ctx context.Context, s *coordinator.Session, s
 	if err != nil {
 		return ends, err
 	}
-	queryCtx, cancel := context.WithTimeout(ctx, shortQueryTimeout)
-	defer cancel()
-	queryErr := m.query(queryCtx, s, fmt.Sprintf("/ends?since=%d", since.UnixMilli()), &ends)
+	queryErr := m.queryWithin(ctx, s, shortQueryTimeout, fmt.Sprintf("/ends?since=%d", since.UnixMilli()), &ends)
 	if queryErr == nil {
 		now, _, err := s.Exists(ctx, task.AssignPath)
 		if err == nil && (!ends.Settled || ends.Tree != tasks.Czxid || now.Version != term.Version) {

@@ -143,10 +143,9 @@ func (m *Monitor) findEnded(ctx context.Context, s *coordinator.Session, o *Over
 	if !o.Counted {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, shortQueryTimeout)
-	defer cancel()
 	var ends task.Ends
-	err := m.c.master.query(ctx, s, fmt.Sprintf("/ends?since=%d", time.Now().Add(-OverviewSpan).UnixMilli()), &ends)
+	path := fmt.Sprintf("/ends?since=%d", time.Now().Add(-OverviewSpan).UnixMilli())
+	err := m.c.master.queryWithin(ctx, s, shortQueryTimeout, path, &ends)
 	if err != nil || ends.Tree != m.tasksCzxid {
 		o.Counted = false
 		return nil

@@ -60,6 +60,13 @@ func (m *masterClient) query(ctx context.Context, s *coordinator.Session, path s
 	return json.NewDecoder(resp.Body).Decode(response)
 }
 
+// queryWithin is like query, with a timeout.
+func (m *masterClient) queryWithin(ctx context.Context, s *coordinator.Session, timeout time.Duration, path string, response any) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return m.query(ctx, s, path, response)
+}
+
 // shortcut sends a query whose response only saves reads, and reports whether it succeeded. After a timeout, it
 // sends no query for a while, because a firewall may block the master's port.
 func (m *masterClient) shortcut(ctx context.Context, s *coordinator.Session, path string, response any) bool {
@@ -133,9 +140,10 @@ func (m *masterClient) findByName(ctx context.Context, s *coordinator.Session, n
 	if err != nil || stat.NumChildren <= 2*newestTasks {
 		return nil, false
 	}
-	queryCtx, cancel := context.WithTimeout(ctx, within)
-	defer cancel()
-	answer, err := m.queryName(queryCtx, s, name, next)
+	// Even a former master's response is usable; it is merely missing more of the newest tasks.
+	var answer task.Named
+	query := url.Values{"name": {name}, "below": {fmt.Sprint(uint32(next))}}
+	err = m.queryWithin(ctx, s, within, "/tasks?"+query.Encode(), &answer)
 	if err == nil {
 		ids, ok = nameCandidates(answer, stat.Czxid, next)
 	}
@@ -163,14 +171,6 @@ func nameCandidates(n task.Named, tasksCzxid int64, next task.Seq) (ids []task.I
 		ids = append(ids, number.TaskID())
 	}
 	return ids, true
-}
-
-// queryName asks the master which tasks may have the given name. Even a former master's response is
-// usable; it is merely missing more of the newest tasks.
-func (m *masterClient) queryName(ctx context.Context, s *coordinator.Session, name string, next task.Seq) (n task.Named, err error) {
-	query := url.Values{"name": {name}, "below": {fmt.Sprint(uint32(next))}}
-	err = m.query(ctx, s, "/tasks?"+query.Encode(), &n)
-	return n, err
 }
 
 // ReadBoard decodes the active master's /api/board view into view. It returns an error if the

@@ -23,9 +23,7 @@ func (c *Client) Owners(ctx context.Context) (all []owners.State, counted bool, 
 		if limits, err = readRecords(ctx, s, owners.Path, owners.Parse); err != nil {
 			return err
 		}
-		ctx, cancel := context.WithTimeout(ctx, shortQueryTimeout)
-		defer cancel()
-		counted = c.master.query(ctx, s, "/owners", &states) == nil
+		counted = c.master.queryWithin(ctx, s, shortQueryTimeout, "/owners", &states) == nil
 		return nil
 	})
 	if err != nil {

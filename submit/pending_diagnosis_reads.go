@@ -138,10 +138,8 @@ func (m *masterClient) readPosition(ctx context.Context, s *coordinator.Session,
 	if !ok || !o.Leads {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, shortQueryTimeout)
-	defer cancel()
 	var place placement.Report
-	if err := m.query(ctx, s, fmt.Sprintf("/place?task=%d", n), &place); err == nil {
+	if err := m.queryWithin(ctx, s, shortQueryTimeout, fmt.Sprintf("/place?task=%d", n), &place); err == nil {
 		o.Before, o.Next, o.Reserved, o.ReservedFor = place.Before, place.Next, place.Reserved, place.ReservedFor
 		o.place, o.Start, o.hasPlace = place, place.Start, true
 	}

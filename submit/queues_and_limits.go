@@ -36,9 +36,7 @@ func (c *Client) Queues(ctx context.Context) (queues []task.QueueState, counted 
 
 // countQueues returns the master's per-queue counts, or nil if the master does not respond.
 func (m *masterClient) countQueues(ctx context.Context, s *coordinator.Session) (states []task.QueueState) {
-	ctx, cancel := context.WithTimeout(ctx, shortQueryTimeout)
-	defer cancel()
-	if err := m.query(ctx, s, "/queues", &states); err != nil {
+	if err := m.queryWithin(ctx, s, shortQueryTimeout, "/queues", &states); err != nil {
 		m.log.Debug().Err(err).Msg("cannot read queue counts from the master")
 		return nil
 	}
@@ -175,10 +173,8 @@ func (m *masterClient) readLimits(ctx context.Context, s *coordinator.Session, n
 	if len(limits) == 0 {
 		return nil, true, nil
 	}
-	queryCtx, cancel := context.WithTimeout(ctx, shortQueryTimeout)
-	defer cancel()
 	var states []task.LimitState
-	if err := m.query(queryCtx, s, "/limits", &states); err != nil {
+	if err := m.queryWithin(ctx, s, shortQueryTimeout, "/limits", &states); err != nil {
 		m.log.Debug().Err(err).Msg("cannot read limit usage from the master")
 		return limits, false, nil
 	}

@@ -15,9 +15,7 @@ import (
 // It needs a direct connection to the master.
 func (c *Client) Startable(ctx context.Context, w task.Registration) (s placement.Startable, err error) {
 	err = c.withSession(ctx, func(session *coordinator.Session) error {
-		ctx, cancel := context.WithTimeout(ctx, longQueryTimeout)
-		defer cancel()
-		return c.master.query(ctx, session, "/startable?worker="+url.QueryEscape(string(w.Encode())), &s)
+		return c.master.queryWithin(ctx, session, longQueryTimeout, "/startable?worker="+url.QueryEscape(string(w.Encode())), &s)
 	})
 	if errors.Is(err, errUnsupportedQuery) {
 		err = errors.New("the master is too old for autoscaling: upgrade it")
