@@ -223,26 +223,18 @@ func (t *groupSubmit) findExisting(ctx context.Context) error {
 		if m.Spec.Key == "" {
 			continue
 		}
-		id, err := t.c.TaskWithKey(ctx, m.Spec.Key)
-		if errors.Is(err, ErrNoTask) {
-			continue
-		}
+		old, err := t.c.keyHolder(ctx, m.Spec.Key)
 		if err != nil {
 			return err
 		}
-		existing, err := t.c.byID(ctx, id)
-		if err != nil {
-			return err
-		}
-		old := existing[id]
 		freeAt, isFreed := old.Spec.KeyFree(old.Ended)
 		switch {
 		case old.ID == "" || isFreed && !old.Ended.IsZero() && !time.Now().Before(freeAt): // the key is unused or expired
 		case old.SpecGone || m.Spec.Unique && old.Ended.IsZero() || m.matches(old.Spec):
-			t.handles[i] = t.c.Handle(id)
+			t.handles[i] = t.c.Handle(old.ID)
 			t.handles[i].joined = true
 		default:
-			return &KeyUsedError{Key: m.Spec.Key, Task: id}
+			return &KeyUsedError{Key: m.Spec.Key, Task: old.ID}
 		}
 	}
 	return nil

@@ -357,3 +357,16 @@ func (c *Client) TaskWithKey(ctx context.Context, key string) (task.ID, error) {
 		return holders[key].id, err
 	})
 }
+
+// keyHolder reads the task that holds an idempotency key. It returns the zero Task if the key is unused.
+func (c *Client) keyHolder(ctx context.Context, key string) (Task, error) {
+	id, err := c.TaskWithKey(ctx, key)
+	if errors.Is(err, ErrNoTask) {
+		return Task{}, nil
+	}
+	if err != nil {
+		return Task{}, err
+	}
+	found, err := c.byID(ctx, id)
+	return found[id], err
+}

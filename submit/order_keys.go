@@ -2,7 +2,6 @@ package submit
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -32,15 +31,8 @@ func (c *Client) isKeyHeldInOrder(ctx context.Context, spec task.Spec) (bool, er
 	if !hasOrderKey(spec) || !spec.Unique && spec.KeyFor == 0 {
 		return false, nil
 	}
-	id, err := c.TaskWithKey(ctx, spec.Key)
-	if errors.Is(err, ErrNoTask) {
-		return false, nil
-	}
-	if err != nil {
-		return false, err
-	}
-	found, err := c.byID(ctx, id)
-	return found[id].Ended.IsZero() && shareOrderKey(spec, found[id].Spec), err
+	holder, err := c.keyHolder(ctx, spec.Key)
+	return holder.Ended.IsZero() && shareOrderKey(spec, holder.Spec), err
 }
 
 // orderReasons explains why the task does not have its order key.

@@ -135,16 +135,9 @@ func (c *Client) withoutOverlap(ctx context.Context, retry task.Spec, submit fun
 
 // checkKeyHolder returns an error if an unfinished task holds the idempotency key.
 func (c *Client) checkKeyHolder(ctx context.Context, key string) error {
-	id, err := c.TaskWithKey(ctx, key)
-	if errors.Is(err, ErrNoTask) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	found, err := c.byID(ctx, id)
-	if t, ok := found[id]; ok && t.Ended.IsZero() {
-		return keyConflict(id, key)
+	holder, err := c.keyHolder(ctx, key)
+	if holder.ID != "" && holder.Ended.IsZero() {
+		return keyConflict(holder.ID, key)
 	}
 	return err
 }
