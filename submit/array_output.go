@@ -11,7 +11,6 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -171,26 +170,9 @@ func (a *Array) outputDirectories(ctx context.Context) (all []locator, err error
 // unreachableFor is how long a worker is skipped after it failed to respond.
 const unreachableFor = 10 * time.Second
 
-// unreachableWorkers records when each worker instance last failed to respond.
-type unreachableWorkers struct {
-	mu    sync.Mutex // protects since
-	since map[string]time.Time
-}
-
 func (a *Array) isUnreachable(instance string) bool {
-	a.unreachable.mu.Lock()
-	defer a.unreachable.mu.Unlock()
-	since, is := a.unreachable.since[instance]
-	return is && time.Since(since) < unreachableFor
-}
-
-func (a *Array) markUnreachable(instance string) {
-	a.unreachable.mu.Lock()
-	defer a.unreachable.mu.Unlock()
-	if a.unreachable.since == nil {
-		a.unreachable.since = make(map[string]time.Time)
-	}
-	a.unreachable.since[instance] = time.Now()
+	since, is := a.unreachable.Load(instance)
+	return is && time.Since(since.(time.Time)) < unreachableFor
 }
 
 // openStreams requests path from the directories concurrently. The caller must call closeStreams.
@@ -217,7 +199,7 @@ func (a *Array) openStreams(ctx context.Context, directories []locator, path str
 func (a *Array) openStream(ctx context.Context, at location, path string) (*elementStream, error) {
 	resp, err := a.c.outputs.Ask(ctx, at.Place, http.MethodGet, path, 0)
 	if err != nil {
-		a.markUnreachable(at.instance)
+		a.unreachable.Store(at.instance, time.Now())
 		return nil, err
 	}
 	if resp.StatusCode == http.StatusOK {

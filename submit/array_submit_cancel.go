@@ -26,7 +26,7 @@ type Array struct {
 	Spec task.Spec
 
 	values      valueCache
-	unreachable unreachableWorkers
+	unreachable sync.Map // when each worker instance last failed to respond
 }
 
 // ErrNoArray reports that the task is not an array.

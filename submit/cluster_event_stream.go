@@ -488,10 +488,7 @@ func (v *eventPoll) findAssigned(ctx context.Context, assignments taskstore.Assi
 // tasks whose assignment has disappeared since the previous poll.
 func (v *eventPoll) findEnded(ctx context.Context, ends task.Ends, assignments taskstore.Assignments) error {
 	ids := make(map[task.ID]bool)
-	for _, n := range ends.Ended {
-		ids[n.TaskID()] = true
-	}
-	for _, n := range ends.Open {
+	for _, n := range slices.Concat(ends.Ended, ends.Open) {
 		ids[n.TaskID()] = true
 	}
 	for id := range v.l.assignments {

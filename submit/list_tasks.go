@@ -322,10 +322,8 @@ func newest(ctx context.Context, s *coordinator.Session, n int, before task.ID) 
 
 // lastCreated returns the n task IDs that precede the given sequence number, newest first.
 func lastCreated(next task.Seq, n int) []task.ID {
-	ids := make([]task.ID, 0, n)
-	for ; len(ids) < n; next-- {
-		ids = append(ids, (next - 1).TaskID())
-	}
+	ids := idsFrom(next-task.Seq(n), n)
+	slices.Reverse(ids)
 	return ids
 }
 

@@ -96,14 +96,10 @@ func (c *Client) submitMany(ctx context.Context, specs []task.Spec, other *gener
 		at     int
 	)
 	g.SetLimit(batchesInFlight)
-	if slices.ContainsFunc(specs, hasOrderKey) {
+	// Transactions with idempotency keys would invalidate each other if they ran concurrently.
+	isKeyed := slices.ContainsFunc(batches, func(b *batch) bool { return b.keyed })
+	if isKeyed || slices.ContainsFunc(specs, hasOrderKey) {
 		g.SetLimit(1)
-	}
-	for _, b := range batches {
-		if b.keyed { // transactions with idempotency keys would invalidate each other if they ran concurrently
-			g.SetLimit(1)
-			break
-		}
 	}
 	for _, b := range batches {
 		batchHandles, batchSpecs := handles[at:at+len(b.ops)], specs[at:at+len(b.ops)]

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -168,19 +169,9 @@ func rareFailures(ctx context.Context, a *submit.Array, f submit.Failures) (rare
 	for _, w := range f.Ways {
 		listed = append(listed, w.Elements...)
 	}
-	listed = MergeRanges(listed)
-	var wanted []array.Range
-	for r := range progress.Ranges(0, array.Letter.Failure) {
-		for at := r.First; at <= r.Last && len(wanted) < f.Others; at++ {
-			for len(listed) > 0 && listed[0].Last < at {
-				listed = listed[1:]
-			}
-			if len(listed) == 0 || at < listed[0].First {
-				wanted = append(wanted, array.Range{First: at, Last: at})
-			}
-		}
-	}
-	_, _ = a.Outputs(ctx, MergeRanges(wanted), func(e submit.Element, _, stderr io.Reader) error {
+	failed := slices.Collect(progress.Ranges(0, array.Letter.Failure))
+	unlisted := Selection{Ranges: retries.Subtract(failed, MergeRanges(listed))}
+	_, _ = a.Outputs(ctx, unlisted.Head(f.Others).Ranges, func(e submit.Element, _, stderr io.Reader) error {
 		line, readErr := failureLine(e, stderr)
 		value, err := a.Value(ctx, e.Position)
 		if err = cmp.Or(readErr, err); err == nil {

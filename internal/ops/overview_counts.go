@@ -3,6 +3,7 @@ package ops
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -57,9 +58,7 @@ func (o Overview) Loads() map[string]WorkerLoad {
 			continue
 		}
 		load := WorkerLoad{Used: task.Amounts{}, Capacity: task.Amounts{}}
-		for name, n := range w.Offers {
-			load.Capacity[name] = n
-		}
+		maps.Copy(load.Capacity, w.Offers)
 		load.Capacity[task.CPUs] = int64(w.Slots)
 		for _, unit := range w.Tasks {
 			id, _, _ := strings.Cut(string(unit), ".")

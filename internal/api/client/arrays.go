@@ -109,11 +109,7 @@ func (p *positionSet) add(r array.Range) (fresh []array.Range) {
 			continue
 		}
 		p.words[at/64] |= 1 << (at % 64)
-		if n := len(fresh); n > 0 && fresh[n-1].Last == at-1 {
-			fresh[n-1].Last = at
-		} else {
-			fresh = append(fresh, array.Range{First: at, Last: at})
-		}
+		fresh = retries.AppendRange(fresh, array.Range{First: at, Last: at})
 	}
 	return fresh
 }

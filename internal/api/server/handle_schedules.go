@@ -97,7 +97,7 @@ func (c *call) checkScheduleCount(ctx context.Context, name string) error {
 			}
 			var schedule task.Schedule
 			_ = json.Unmarshal(got.Bytes, &schedule) // A malformed schedule has no owner.
-			if spec, _ := task.ParseSpec([]byte(schedule.Spec)); spec.Owner == c.caller.Owner {
+			if schedule.Owner() == c.caller.Owner {
 				own++
 			}
 		}

@@ -83,14 +83,9 @@ func (c *call) admitFields(ctx context.Context, spec *task.Spec) error {
 func (c *call) checkOwner(ctx context.Context, ids ...task.ID) error {
 	var first error
 	_, err := c.ownTasks(ctx, ids, func(_ task.ID, err error) {
-		if first == nil {
-			first = err
-		}
+		first = cmp.Or(first, err)
 	})
-	if err != nil {
-		return err
-	}
-	return first
+	return cmp.Or(err, first)
 }
 
 // ownerBatch is the number of specs that ownTasks holds in memory.
