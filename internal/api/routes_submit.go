@@ -85,14 +85,7 @@ type Group struct {
 	Members []Member `json:"members"` // The tasks to create atomically.
 }
 
-// NewGroup converts a workflow to its JSON form.
-func NewGroup(key string, members []submit.Member) Group {
-	return Group{key, convert(members, func(m submit.Member) Member {
-		return Member{m.Name, NewArraySpec(m.Spec, m.Elements), convert(m.After, func(a submit.MemberAfter) MemberAfter { return MemberAfter(a) })}
-	})}
-}
-
-// Tasks is the inverse of [NewGroup].
+// Tasks converts the members of the group.
 func (g Group) Tasks() ([]submit.Member, error) {
 	members := make([]submit.Member, len(g.Members))
 	for i, m := range g.Members {

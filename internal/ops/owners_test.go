@@ -18,6 +18,7 @@ import (
 
 func TestOwnership(t *testing.T) {
 	ctx, q, broken := startQueue(t)
+	groups := q.(ops.Direct)
 	verified := func(name string) context.Context {
 		return caller.With(ctx, caller.Identity{Name: name, Verified: true})
 	}
@@ -36,7 +37,7 @@ func TestOwnership(t *testing.T) {
 	wantOwner("submit", must(q.Submit(alice, forged)).ID, "alice")
 	wantOwner("batch", must(q.SubmitMany(alice, []task.Spec{forged, forged}))[1].ID, "alice")
 	wantOwner("array", must(q.SubmitArray(alice, forgedArray, submit.Elements{})).ID, "alice")
-	wantOwner("group", must(q.SubmitTogether(alice, "", []submit.Member{{Name: "a", Spec: forged}, {Name: "b", Spec: forged}}))[1].ID, "alice")
+	wantOwner("group", must(groups.SubmitTogether(alice, "", []submit.Member{{Name: "a", Spec: forged}, {Name: "b", Spec: forged}}))[1].ID, "alice")
 	wantOwner("claim", must(q.Submit(claimed("carol"), task.Spec{Handler: "work", Held: true})).ID, "carol")
 	wantOwner("control request", must(q.RequestCancel(bob, must(q.Submit(alice, forged)))).ID, "bob")
 
@@ -61,7 +62,7 @@ func TestOwnership(t *testing.T) {
 			t.Errorf("%v: got %+v and %+v with the key %q, want one new task with the key k", caller.From(user), ref, again, specOf(ref.ID).Key)
 		}
 		members := []submit.Member{{Name: "a", Spec: forged}, {Name: "b", Spec: task.Spec{Handler: "work", Key: "own", Held: true}}}
-		if group, again := must(q.SubmitTogether(user, "g", members)), must(q.SubmitTogether(user, "g", members)); group[1].Joined || again[0].ID != group[0].ID || again[1].ID != group[1].ID {
+		if group, again := must(groups.SubmitTogether(user, "g", members)), must(groups.SubmitTogether(user, "g", members)); group[1].Joined || again[0].ID != group[0].ID || again[1].ID != group[1].ID {
 			t.Errorf("%v: got the groups %v and %v, want one new group", caller.From(user), group, again)
 		}
 		ids = append(ids, ref.ID)

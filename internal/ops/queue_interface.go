@@ -52,7 +52,6 @@ type Submitter interface {
 	Submit(ctx context.Context, spec task.Spec) (Ref, error)
 	SubmitMany(ctx context.Context, specs []task.Spec) ([]Ref, error)
 	SubmitArray(ctx context.Context, spec task.Spec, values submit.Elements) (Selection, error)
-	SubmitTogether(ctx context.Context, key string, members []submit.Member) ([]Ref, error)
 	ResolveSubmit(ctx context.Context, unknown *submit.UnknownError) ([]Ref, error)
 	ResolveDependencies(ctx context.Context, deps []Dependency) ([]task.After, error)
 }

@@ -259,20 +259,6 @@ func (c *Client) SubmitArray(ctx context.Context, spec task.Spec, values submit.
 	return out.Selection(), err
 }
 
-// SubmitTogether implements [ops.Submitter].
-func (c *Client) SubmitTogether(ctx context.Context, key string, members []submit.Member) ([]ops.Ref, error) {
-	in := api.Submission[api.Group]{Key: newKey(), Body: api.NewGroup(key, members)}
-	expires := slices.ContainsFunc(members, func(m submit.Member) bool { return keyExpires(m.Spec) })
-	refs, err := c.awaitOutcome(c.submit(ctx, cmp.Or(key, in.Key), expires, func(ctx context.Context, base string) ([]ops.Ref, error) {
-		out, err := callOnce(ctx, c, base, api.SubmitGroup, in)
-		return out.Tasks, err
-	}))
-	for i := range min(len(refs), len(members)) {
-		refs[i] = claim(refs[i], key+members[i].Spec.Key)
-	}
-	return refs, err
-}
-
 // ResolveDependencies implements [ops.Submitter].
 func (c *Client) ResolveDependencies(ctx context.Context, deps []ops.Dependency) ([]task.After, error) {
 	out, err := call(ctx, c, api.ResolveDependencies, api.Body[api.Dependencies]{Body: api.Dependencies{Dependencies: deps}})
