@@ -90,9 +90,7 @@ func (c *Client) ElementValue(ctx context.Context, s ops.Selection, position int
 
 // ElementResults implements [ops.Arrays].
 func (c *Client) ElementResults(ctx context.Context, s ops.Selection, read func(ops.ElementResult) error) error {
-	request, receive := skipRepeats(elementQuery(s), read)
-	_, err := stream(ctx, c, api.ReadElementResults, request, receive)
-	return err
+	return streamFixedItems(ctx, c, api.ReadElementResults, elementQuery(s), read)
 }
 
 // A positionSet holds the elements that the caller has received, so that a restarted stream does

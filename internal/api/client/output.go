@@ -138,9 +138,7 @@ func attemptQuery(r submit.Result) api.AttemptQuery {
 
 // Files implements [ops.Waiter].
 func (c *Client) Files(ctx context.Context, r submit.Result, list func(submit.File) error) error {
-	request, receive := skipRepeats(attemptQuery(r), func(f api.File) error { return list(f.File()) })
-	_, err := stream(ctx, c, api.ListFiles, request, receive)
-	return err
+	return streamFixedItems(ctx, c, api.ListFiles, attemptQuery(r), func(f api.File) error { return list(f.File()) })
 }
 
 // SaveFiles implements [ops.Waiter].

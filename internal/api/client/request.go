@@ -263,20 +263,21 @@ func stream[In, Item, End any](ctx context.Context, c *Client, route api.Stream[
 // fixed returns a request function for a stream that always restarts from its beginning.
 func fixed[In any](in In) func() In { return func() In { return in } }
 
-// skipRepeats returns the functions for a stream that has the same items whenever it restarts.
-func skipRepeats[In, Item any](in In, receive func(Item) error) (func() In, func(Item) error) {
+// streamFixedItems reads a stream that has the same items whenever it restarts, and skips the repeated items.
+func streamFixedItems[In, Item any](ctx context.Context, c *Client, route api.Stream[In, Item, api.None], in In, receive func(Item) error) error {
 	delivered, seen := 0, 0
 	request := func() In {
 		seen = 0
 		return in
 	}
-	return request, func(item Item) error {
+	_, err := stream(ctx, c, route, request, func(item Item) error {
 		if seen++; seen <= delivered {
 			return nil
 		}
 		delivered++
 		return receive(item)
-	}
+	})
+	return err
 }
 
 // A frameReader decodes a stream.

@@ -32,7 +32,5 @@ func (c *Client) WaitWithRetries(ctx context.Context, ref ops.Ref) (submit.Resul
 
 // MergedResults implements [ops.Arrays].
 func (c *Client) MergedResults(ctx context.Context, s ops.Selection, read func(ops.ElementResult) error) error {
-	request, receive := skipRepeats(elementQuery(s), read)
-	_, err := stream(ctx, c, api.ReadMergedResults, request, receive)
-	return err
+	return streamFixedItems(ctx, c, api.ReadMergedResults, elementQuery(s), read)
 }

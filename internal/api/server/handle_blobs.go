@@ -18,12 +18,8 @@ import (
 )
 
 func (s *Server) routeBlobs() {
-	handle(s, api.GetStore, func(c *call, ctx context.Context, _ api.None) (ops.StoreInfo, error) {
-		return c.queue.BlobStore(ctx)
-	})
-	handle(s, api.GetStoreHealth, func(c *call, ctx context.Context, _ api.None) (blobstore.StoreHealth, error) {
-		return c.queue.StoreHealth(ctx)
-	})
+	handle(s, api.GetStore, withoutInput(s.queue.BlobStore))
+	handle(s, api.GetStoreHealth, withoutInput(s.queue.StoreHealth))
 	handle(s, api.ConfigureStore, func(c *call, ctx context.Context, in api.Body[blobstore.Change]) (ops.StoreInfo, error) {
 		return c.queue.ConfigureStore(ctx, in.Body)
 	})

@@ -13,9 +13,7 @@ import (
 )
 
 func (s *Server) routeCluster() {
-	handle(s, api.GetSummary, func(c *call, ctx context.Context, _ api.None) (ops.Summary, error) {
-		return c.queue.Summary(ctx)
-	})
+	handle(s, api.GetSummary, withoutInput(s.queue.Summary))
 	s.routeDiagnosis()
 	overviews := overviewCache{poll: s.queue.Monitor()}
 	handle(s, api.GetOverview, func(c *call, ctx context.Context, _ api.None) (ops.Overview, error) {
@@ -39,9 +37,7 @@ func (s *Server) routeCluster() {
 		nodes, err := c.queue.Nodes(ctx)
 		return api.Workers{Workers: nodes}, err
 	})
-	handle(s, api.RemoveNode, func(c *call, ctx context.Context, in api.Name) (api.None, error) {
-		return acknowledge(c.queue.RemoveNode(ctx, in.Name))
-	})
+	handle(s, api.RemoveNode, byName(s.queue.RemoveNode))
 	handle(s, api.GetUsage, func(c *call, ctx context.Context, in ops.UsageQuery) (api.UsageTotals, error) {
 		totals, err := c.queue.Usage(ctx, in)
 		return api.UsageTotals{Totals: totals}, err
@@ -64,9 +60,7 @@ func (s *Server) routeCluster() {
 	handle(s, api.SetLimit, func(c *call, ctx context.Context, in api.Named[task.Limit]) (api.None, error) {
 		return acknowledge(c.queue.SetLimit(ctx, in.Name, in.Body))
 	})
-	handle(s, api.RemoveLimit, func(c *call, ctx context.Context, in api.Name) (api.None, error) {
-		return acknowledge(c.queue.RemoveLimit(ctx, in.Name))
-	})
+	handle(s, api.RemoveLimit, byName(s.queue.RemoveLimit))
 	handle(s, api.ListOwners, func(c *call, ctx context.Context, _ api.None) (api.Owners, error) {
 		all, counted, err := c.queue.Owners(ctx)
 		return api.Owners{Owners: all, Counted: counted}, err

@@ -40,9 +40,7 @@ func (s *Server) routeDashboard() {
 	handle(s, api.ListProblems, func(c *call, ctx context.Context, _ api.None) (dashboard.ClusterProblems, error) {
 		return c.dashboard.Problems(ctx, c.mayRead)
 	})
-	handle(s, api.ListMasters, func(c *call, ctx context.Context, _ api.None) (ops.Masters, error) {
-		return c.queue.Masters(ctx)
-	})
+	handle(s, api.ListMasters, withoutInput(s.queue.Masters))
 	handle(s, api.SearchWorkers, func(c *call, ctx context.Context, in api.WorkerQuery) (dashboard.WorkerPage, error) {
 		return c.dashboard.Workers(ctx, in.Text, in.Exact, in.Offset, c.mayRead)
 	})

@@ -40,9 +40,7 @@ func (s *Server) routeSchedules() {
 	handle(s, api.PauseSchedule, func(c *call, ctx context.Context, in api.Named[api.Pause]) (api.None, error) {
 		return acknowledge(c.queue.PauseSchedule(ctx, in.Name, time.Duration(in.Body.For)))
 	})
-	handle(s, api.ResumeSchedule, func(c *call, ctx context.Context, in api.Name) (api.None, error) {
-		return acknowledge(c.queue.ResumeSchedule(ctx, in.Name))
-	})
+	handle(s, api.ResumeSchedule, byName(s.queue.ResumeSchedule))
 	handle(s, api.RunSchedule, func(c *call, ctx context.Context, in api.Named[api.ExtraRun]) (ops.Ref, error) {
 		params := make(map[string]string)
 		for name, value := range in.Body.Params {
@@ -53,9 +51,7 @@ func (s *Server) routeSchedules() {
 	handleStream(s, api.Backfill, func(c *call, ctx context.Context, in api.Named[ops.Backfill], send func(ops.BackfillRun) error) (api.None, error) {
 		return acknowledge(c.queue.Backfill(ctx, in.Name, in.Body, send))
 	})
-	handle(s, api.DeleteSchedule, func(c *call, ctx context.Context, in api.Name) (api.None, error) {
-		return acknowledge(c.queue.DeleteSchedule(ctx, in.Name))
-	})
+	handle(s, api.DeleteSchedule, byName(s.queue.DeleteSchedule))
 }
 
 // checkScheduleOwner returns an error if the schedule exists and the caller may not change it.

@@ -20,7 +20,5 @@ func (s *Server) routeTokens() {
 		secret, err := c.tokens.CreateToken(ctx, in.Body)
 		return api.NewToken{Token: secret}, err
 	})
-	handle(s, api.RevokeToken, func(c *call, ctx context.Context, in api.Name) (api.None, error) {
-		return acknowledge(c.tokens.RevokeToken(ctx, in.Name))
-	})
+	handle(s, api.RevokeToken, byName(s.tokens.RevokeToken))
 }

@@ -22,9 +22,7 @@ func (s *Server) routeWebhooks() {
 		secret, err := c.queue.AllowWebhookHost(ctx, in.Name, true)
 		return api.WebhookSecret{Secret: secret}, err
 	})
-	handle(s, api.DenyWebhookHost, func(c *call, ctx context.Context, in api.Name) (api.None, error) {
-		return acknowledge(c.queue.DenyWebhookHost(ctx, in.Name))
-	})
+	handle(s, api.DenyWebhookHost, byName(s.queue.DenyWebhookHost))
 	handle(s, api.ListWebhookDeliveries, (*call).listWebhookDeliveries)
 	handle(s, api.RetryWebhook, func(c *call, ctx context.Context, in api.TaskPath) (api.None, error) {
 		return acknowledge(c.queue.RetryWebhook(ctx, in.ID))

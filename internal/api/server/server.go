@@ -263,3 +263,15 @@ func (d debugWriter) Write(line []byte) (int, error) {
 
 // acknowledge converts the error of an operation without a result to a handler's results.
 func acknowledge(err error) (api.None, error) { return api.None{}, err }
+
+// withoutInput returns the handler of an operation that has no arguments.
+func withoutInput[Out any](read func(context.Context) (Out, error)) callHandler[api.None, Out] {
+	return func(_ *call, ctx context.Context, _ api.None) (Out, error) { return read(ctx) }
+}
+
+// byName returns the handler of an operation that takes a name and has no result.
+func byName(change func(context.Context, string) error) callHandler[api.Name, api.None] {
+	return func(_ *call, ctx context.Context, in api.Name) (api.None, error) {
+		return acknowledge(change(ctx, in.Name))
+	}
+}
