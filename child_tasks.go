@@ -3,6 +3,7 @@ package mw
 import (
 	"context"
 
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/ops/children"
 	"github.com/mwqueue/mw/internal/policy/parent"
 	"github.com/mwqueue/mw/task"
@@ -18,13 +19,16 @@ func WithoutReuse(ctx context.Context) context.Context {
 
 // submitter returns the submitter for new tasks, and its transport. If ctx belongs to a handler, the submitter
 // finds the children of the handler's earlier attempts.
-func (c *Client) submitter(ctx context.Context) (children.Submitter[taskRef], transport) {
+func (c *Client) submitter(ctx context.Context) (children.Submitter[ops.Ref], transport) {
 	t := c.transport(ctx)
-	s := children.Submitter[taskRef]{
+	s := children.Submitter[ops.Ref]{
 		Parent:  parent.From(ctx),
 		NoReuse: ctx.Value(noReuseKey{}) != nil,
-		Joined:  func(r taskRef) (task.ID, bool) { return r.ID, r.Joined },
-		Failed:  t.hasFailed,
+		Joined:  func(r ops.Ref) (task.ID, bool) { return r.ID, r.Joined },
+		Failed: func(ctx context.Context, id task.ID) (bool, error) {
+			o, err := t.Outcome(ctx, id)
+			return o.Failed(), err
+		},
 	}
 	if _, isDirect := t.(directTransport); isDirect {
 		s.Unverified = func(warning string) { c.coordinator.Log.Warn().Msg(warning) }

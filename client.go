@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/coordinator"
 	apiclient "github.com/mwqueue/mw/internal/api/client"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/submit"
@@ -133,7 +134,7 @@ func (c ClientConfig) accessFile() (*access.File, error) {
 type Client struct {
 	// Either api is set, or tasks and attempts are set.
 	api      *apiclient.Client
-	tasks    *submit.Client
+	tasks    *ops.Direct
 	attempts *attemptClients
 
 	// These fields describe the connection of the client's workers.
@@ -167,7 +168,8 @@ func Open(cfg ClientConfig) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Client{coordinator: service, tasks: tasks, attempts: newAttemptClients(cfg), cluster: connectString(service), log: service.Log}, nil
+	direct := &ops.Direct{Client: tasks}
+	return &Client{coordinator: service, tasks: direct, attempts: newAttemptClients(cfg), cluster: connectString(service), log: service.Log}, nil
 }
 
 // warnIfMasked logs a warning if masking has changed a result that the caller reads.

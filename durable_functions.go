@@ -107,7 +107,7 @@ func (c *Client) Send(ctx context.Context, id, topic string, value any, key stri
 		m.Value, err = json.Marshal(value)
 	}
 	if err == nil {
-		err = c.lookups(ctx).operations().Send(ctx, to, m)
+		err = c.lookups(ctx).Send(ctx, to, m)
 	}
 	if err != nil {
 		return fmt.Errorf("mw: send: %w", err)

@@ -20,7 +20,7 @@ import (
 type Array[A, R any] struct {
 	kind *Kind[A, R]
 	c    *Client
-	ref  taskRef
+	ref  *ops.Selection // a pointer keeps Array comparable
 }
 
 // SubmitArray submits a job array that runs the handler once for each element of args, up to ten
@@ -35,11 +35,15 @@ func (k *Kind[A, R]) SubmitArray(ctx context.Context, c *Client, args []A, optio
 	}
 	e := submit.Elements{Values: blocks}
 	children, via := c.submitter(ctx)
-	submitted, err := children.Submit(ctx, spec, e, func(s task.Spec) (taskRef, error) { return via.submitArray(ctx, s, e) })
+	var submitted ops.Selection
+	_, err = children.Submit(ctx, spec, e, func(s task.Spec) (_ ops.Ref, err error) {
+		submitted, err = via.SubmitArray(ctx, s, e)
+		return submitted.Ref, err
+	})
 	if err != nil {
 		return nil, fmt.Errorf("mw: submit %s: %w", k.name, err)
 	}
-	return &Array[A, R]{k, c, submitted}, nil
+	return &Array[A, R]{k, c, &submitted}, nil
 }
 
 // arraySpec returns the spec of an array, and the data of its values znodes.
@@ -70,7 +74,7 @@ func (k *Kind[A, R]) Array(ctx context.Context, c *Client, id string) (*Array[A,
 	if err != nil {
 		return nil, fmt.Errorf("mw: %w", err)
 	}
-	return &Array[A, R]{k, c, found}, nil
+	return &Array[A, R]{k, c, &found}, nil
 }
 
 // ID returns the array's task ID, such as "task-0000000042". [Kind.Array] and the mw command accept
@@ -80,8 +84,8 @@ func (a *Array[A, R]) ID() string { return string(a.ref.ID) }
 // Progress returns the number of finished elements and the total number of elements. It returns
 // an error if the array has been removed or has moved to the history.
 func (a *Array[A, R]) Progress(ctx context.Context) (ended, all int, err error) {
-	all = a.ref.shape.Count
-	counts, err := a.c.transportOf(ctx, a.ref).counts(ctx, a.ref)
+	all = a.ref.Shape.Count
+	counts, err := a.c.transportOf(ctx, a.ref.Ref).ElementCounts(ctx, *a.ref)
 	if err != nil {
 		return 0, all, fmt.Errorf("mw: %w", err)
 	}
@@ -91,7 +95,7 @@ func (a *Array[A, R]) Progress(ctx context.Context) (ended, all int, err error) 
 // Cancel cancels all unfinished elements and waits until the cancellation is recorded. The error
 // wraps [ErrEnded] if all elements had already finished.
 func (a *Array[A, R]) Cancel(ctx context.Context) error {
-	if err := a.c.transportOf(ctx, a.ref).cancel(ctx, a.ref); err != nil {
+	if err := a.c.transportOf(ctx, a.ref.Ref).cancel(ctx, a.ref.Ref); err != nil {
 		return fmt.Errorf("mw: %w", err)
 	}
 	return nil
@@ -104,12 +108,12 @@ func (a *Array[A, R]) Results(ctx context.Context) iter.Seq2[R, error] {
 	return func(yield func(R, error) bool) {
 		var none R
 		fail := func(err error) { yield(none, fmt.Errorf("mw: results of %s %s: %w", a.kind.name, a.ID(), err)) }
-		via := a.c.transportOf(ctx, a.ref)
-		if _, err := via.wait(ctx, a.ref); err != nil {
+		via := a.c.transportOf(ctx, a.ref.Ref)
+		if _, err := via.Wait(ctx, a.ref.Ref); err != nil {
 			fail(err)
 			return
 		}
-		err := readRows(ctx, via, a.ref, func(r submit.Row) error {
+		err := readRows(ctx, via, *a.ref, func(r submit.Row) error {
 			if !yield(a.result(r)) {
 				return errStopIteration
 			}
@@ -125,17 +129,17 @@ func (a *Array[A, R]) Results(ctx context.Context) iter.Seq2[R, error] {
 }
 
 // readRows reads all elements of an array. If the array completes an earlier run, the other elements come from there.
-func readRows(ctx context.Context, via transport, ref taskRef, read func(submit.Row) error) error {
-	parts, err := earlierParts(ctx, via.operations(), ref)
+func readRows(ctx context.Context, via transport, ref ops.Selection, read func(submit.Row) error) error {
+	parts, err := earlierParts(ctx, via, ref)
 	if err != nil {
 		return err
 	}
 	if !slices.ContainsFunc(parts, func(s ops.Selection) bool { return s.ID != parts[0].ID }) {
-		return via.rows(ctx, ref, ref.allElements()[0], read)
+		return via.rows(ctx, ref, array.Range{Last: ref.Shape.Count - 1}, read)
 	}
 	for _, part := range parts {
 		for _, some := range part.Ranges {
-			err := via.rows(ctx, taskRef{Ref: part.Ref, shape: &part.Shape}, some, read)
+			err := via.rows(ctx, part, some, read)
 			if err != nil && !errors.Is(err, submit.ErrNoRecords) {
 				return err
 			}
@@ -145,8 +149,8 @@ func readRows(ctx context.Context, via transport, ref taskRef, read func(submit.
 }
 
 // earlierParts returns the runs that hold the elements of a resumed array. It returns nil for any other array.
-func earlierParts(ctx context.Context, q ops.Queue, ref taskRef) ([]ops.Selection, error) {
-	if !ref.shape.Chosen {
+func earlierParts(ctx context.Context, q ops.Queue, ref ops.Selection) ([]ops.Selection, error) {
+	if !ref.Shape.Chosen {
 		return nil, nil
 	}
 	s, err := q.Select(ctx, ref.ID)
@@ -169,7 +173,7 @@ func (a *Array[A, R]) result(r submit.Row) (result R, err error) {
 		last = *r.Record
 		last.Result, last.ResultBytes = r.Result, 0
 	}
-	id := a.ID() + "." + strconv.Itoa(a.ref.shape.Number(r.Position))
+	id := a.ID() + "." + strconv.Itoa(a.ref.Shape.Number(r.Position))
 	if r.Status != task.StatusDone {
 		return result, &TaskError{
 			Kind: a.kind.name, ID: id, Status: State(r.Status), Attempts: max(last.Charged, 1), Message: last.Error, Stack: string(last.Stderr),

@@ -60,9 +60,9 @@ func (k *Kind[A, R]) Enqueue(ctx context.Context, o *Outbox, tx *sql.Tx, args A,
 func (o *Outbox) Relay(ctx context.Context, c *Client) {
 	via := c.transport(ctx)
 	relay.Relay{
-		Table: o.table, Log: c.log, TaskWithKey: via.operations().TaskWithKey, IsFinal: rejectsTask,
+		Table: o.table, Log: c.log, TaskWithKey: via.TaskWithKey, IsFinal: rejectsTask,
 		Submit: func(ctx context.Context, spec task.Spec) error {
-			_, err := via.submit(ctx, spec)
+			_, err := via.Submit(ctx, spec)
 			return err
 		},
 	}.Run(ctx)

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"strconv"
 
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -89,7 +90,7 @@ func (k *Kind[A, R]) Submit(ctx context.Context, c *Client, args A, options ...O
 		return nil, err
 	}
 	children, via := c.submitter(ctx)
-	ref, err := children.Submit(ctx, spec, submit.Elements{}, func(s task.Spec) (taskRef, error) { return via.submit(ctx, s) })
+	ref, err := children.Submit(ctx, spec, submit.Elements{}, func(s task.Spec) (ops.Ref, error) { return via.Submit(ctx, s) })
 	if err != nil {
 		return nil, fmt.Errorf("mw: submit %s: %w", k.name, err)
 	}
@@ -115,8 +116,8 @@ func (k *Kind[A, R]) SubmitMany(ctx context.Context, c *Client, args []A, option
 	}
 	children, via := c.submitter(ctx)
 	refs, err := children.SubmitMany(ctx, specs,
-		func(all []task.Spec) ([]taskRef, error) { return via.submitMany(ctx, all) },
-		func(s task.Spec) (taskRef, error) { return via.submit(ctx, s) })
+		func(all []task.Spec) ([]ops.Ref, error) { return via.SubmitMany(ctx, all) },
+		func(s task.Spec) (ops.Ref, error) { return via.Submit(ctx, s) })
 	tasks := make([]*Task[A, R], len(args))
 	for i, ref := range refs {
 		if ref.ID != "" {

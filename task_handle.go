@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -58,7 +59,7 @@ var (
 type Task[A, R any] struct {
 	kind  *Kind[A, R]
 	c     *Client
-	ref   taskRef
+	ref   ops.Ref
 	final *submit.Task // the final record, if [Kind.Tasks] listed the task as finished
 	// fromID is true if [Kind.Task] created the handle from an ID. The task's actual kind may then
 	// differ from the handle's kind.
@@ -78,7 +79,7 @@ func (t *Task[A, R]) Wait(ctx context.Context) (result R, err error) {
 	if err := t.checkKind(ctx); err != nil {
 		return result, err
 	}
-	r, err := t.c.transportOf(ctx, t.ref).wait(ctx, t.ref)
+	r, err := t.c.transportOf(ctx, t.ref).Wait(ctx, t.ref)
 	if err != nil {
 		return result, fmt.Errorf("mw: %w", err)
 	}
@@ -236,7 +237,7 @@ func (t *Task[A, R]) Retry(ctx context.Context) (*Task[A, R], error) {
 	if err != nil {
 		return nil, err
 	}
-	ref, err := taskRef{}, ErrNotEnded
+	ref, err := ops.Ref{}, ErrNotEnded
 	if !current.Ended.IsZero() {
 		ref, err = t.c.transportOf(ctx, t.ref).retry(ctx, current)
 	}

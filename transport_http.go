@@ -16,44 +16,29 @@ import (
 )
 
 // An httpTransport uses the HTTP API.
-type httpTransport struct{ api *apiclient.Client }
+type httpTransport struct{ *apiclient.Client }
 
-func (h httpTransport) submit(ctx context.Context, spec task.Spec) (taskRef, error) {
-	refs, err := h.submitMany(ctx, []task.Spec{spec})
+func (h httpTransport) Submit(ctx context.Context, spec task.Spec) (ops.Ref, error) {
+	refs, err := h.SubmitMany(ctx, []task.Spec{spec})
 	return refs[0], err
 }
 
-func (h httpTransport) submitMany(ctx context.Context, specs []task.Spec) ([]taskRef, error) {
-	created, err := h.api.SubmitMany(ctx, specs)
+func (h httpTransport) SubmitMany(ctx context.Context, specs []task.Spec) ([]ops.Ref, error) {
+	created, err := h.Client.SubmitMany(ctx, specs)
 	if unknown, ok := errors.AsType[*submit.UnknownError](err); ok {
-		h.api.ForgetSubmit(unknown)
+		h.Client.ForgetSubmit(unknown)
 	}
-	refs := make([]taskRef, len(created))
-	for i, ref := range created {
-		refs[i].Ref = ref
-	}
-	return refs, err
+	return created, err
 }
 
-func (h httpTransport) submitArray(ctx context.Context, spec task.Spec, e submit.Elements) (taskRef, error) {
-	s, err := h.api.SubmitArray(ctx, spec, e)
-	return taskRef{Ref: s.Ref, shape: &s.Shape}, err
+func (h httpTransport) retry(ctx context.Context, t submit.Task) (ops.Ref, error) {
+	return ops.RetryOne(ctx, h.Client, t.ID)
 }
 
-func (h httpTransport) submitWorkflow(ctx context.Context, spec task.Spec) (taskRef, error) {
-	w, err := h.api.SubmitWorkflow(ctx, spec)
-	return taskRef{Ref: w.Ref}, err
-}
-
-func (h httpTransport) retry(ctx context.Context, t submit.Task) (taskRef, error) {
-	ref, err := ops.RetryOne(ctx, h.api, t.ID)
-	return taskRef{Ref: ref}, err
-}
-
-func (h httpTransport) resume(ctx context.Context, id task.ID) (r taskRef, err error) {
-	reruns, err := h.api.Resume(ctx, id, retries.Changes{})
+func (h httpTransport) resume(ctx context.Context, id task.ID) (r ops.Ref, err error) {
+	reruns, err := h.Client.Resume(ctx, id, retries.Changes{})
 	if len(reruns) > 0 {
-		r.Ref = reruns[0].As
+		r = reruns[0].As
 	}
 	return r, err
 }
@@ -67,13 +52,13 @@ func fromView(t ops.Task) submit.Task {
 }
 
 func (h httpTransport) read(ctx context.Context, id task.ID) (submit.Task, error) {
-	d, err := h.api.Describe(ctx, id, ops.Lookups{})
+	d, err := h.Client.Describe(ctx, id, ops.Lookups{})
 	return fromView(d.Task), err
 }
 
 func (h httpTransport) list(ctx context.Context, q submit.Query) iter.Seq2[submit.Task, error] {
 	return func(yield func(submit.Task, error) bool) {
-		token, err := h.api.WhoAmI(ctx)
+		token, err := h.Client.WhoAmI(ctx)
 		if err != nil {
 			yield(submit.Task{}, err)
 			return
@@ -82,7 +67,7 @@ func (h httpTransport) list(ctx context.Context, q submit.Query) iter.Seq2[submi
 		if token.Role == auth.User {
 			q.Owner = token.Owner
 		}
-		for t, err := range h.api.All(ctx, q) {
+		for t, err := range h.Client.All(ctx, q) {
 			if !yield(fromView(t), err) {
 				return
 			}
@@ -91,7 +76,7 @@ func (h httpTransport) list(ctx context.Context, q submit.Query) iter.Seq2[submi
 }
 
 func (h httpTransport) steps(ctx context.Context, id task.ID) ([]submit.Task, error) {
-	steps, err := h.api.Steps(ctx, id)
+	steps, err := h.Client.Steps(ctx, id)
 	tasks := make([]submit.Task, len(steps))
 	for i, s := range steps {
 		tasks[i] = fromView(s.Task)
@@ -99,20 +84,15 @@ func (h httpTransport) steps(ctx context.Context, id task.ID) ([]submit.Task, er
 	return tasks, err
 }
 
-func (h httpTransport) hasFailed(ctx context.Context, id task.ID) (bool, error) {
-	o, err := h.api.Outcome(ctx, id)
-	return o.Failed(), err
-}
-
-func (h httpTransport) wait(ctx context.Context, r taskRef) (submit.Result, error) {
+func (h httpTransport) Wait(ctx context.Context, r ops.Ref) (submit.Result, error) {
 	defer parent.Lend(ctx)()
-	return h.api.Wait(ctx, r.Ref)
+	return h.Client.Wait(ctx, r)
 }
 
-func (h httpTransport) loadResult(ctx context.Context, r taskRef, last task.Attempt) (_ task.Attempt, err error) {
+func (h httpTransport) loadResult(ctx context.Context, r ops.Ref, last task.Attempt) (_ task.Attempt, err error) {
 	// The result is in the blob store, or it belongs to another owner and the request fails.
 	if len(last.Result) == 0 && (last.ResultBytes > 0 || last.StdoutBytes > 0 && len(last.Stdout) == 0) {
-		last.Result, err = h.api.ResultValue(ctx, r.ID)
+		last.Result, err = h.Client.ResultValue(ctx, r.ID)
 		last.ResultBytes = 0
 	}
 	return last, err
@@ -122,45 +102,38 @@ func (h httpTransport) payload(ctx context.Context, t submit.Task) ([]byte, erro
 	if len(t.Spec.Payload) > 0 {
 		return t.Spec.Payload, nil
 	}
-	return h.api.Payload(ctx, t.ID) // The request fails if the payload is hidden.
+	return h.Client.Payload(ctx, t.ID) // The request fails if the payload is hidden.
 }
 
-func (h httpTransport) cancel(ctx context.Context, r taskRef) error {
-	request, err := h.api.RequestCancel(ctx, r.Ref)
+func (h httpTransport) cancel(ctx context.Context, r ops.Ref) error {
+	request, err := h.Client.RequestCancel(ctx, r)
 	if err != nil {
 		return err
 	}
-	return h.api.AwaitCancel(ctx, r.Ref, request)
+	return h.Client.AwaitCancel(ctx, r, request)
 }
 
-func (h httpTransport) edit(ctx context.Context, r taskRef, e task.Edit) error {
-	return ops.EditOne(ctx, h.api, r.ID, e)
+func (h httpTransport) edit(ctx context.Context, r ops.Ref, e task.Edit) error {
+	return ops.EditOne(ctx, h.Client, r.ID, e)
 }
 
-func (h httpTransport) findArray(ctx context.Context, id task.ID) (taskRef, error) {
-	s, err := h.api.Select(ctx, id)
-	return taskRef{Ref: s.Ref, shape: &s.Shape}, err
-}
-
-func (h httpTransport) counts(ctx context.Context, r taskRef) (array.Counts, error) {
-	return h.api.ElementCounts(ctx, ops.Selection{Ref: r.Ref, Shape: *r.shape, Ranges: r.allElements()})
+func (h httpTransport) findArray(ctx context.Context, id task.ID) (ops.Selection, error) {
+	return h.Client.Select(ctx, id)
 }
 
 // rowBatch is the number of elements whose error messages one request reads.
 const rowBatch = 500
 
-func (h httpTransport) operations() ops.Queue { return h.api }
-
-func (h httpTransport) rows(ctx context.Context, r taskRef, some array.Range, read func(submit.Row) error) error {
-	s := ops.Selection{Ref: r.Ref, Shape: *r.shape, Ranges: []array.Range{some}}
+func (h httpTransport) rows(ctx context.Context, s ops.Selection, some array.Range, read func(submit.Row) error) error {
+	s.Ranges = []array.Range{some}
 	position, records := some.First, make(map[string]*task.Attempt)
-	return h.api.ElementResults(ctx, s, func(e ops.ElementResult) error {
+	return h.Client.ElementResults(ctx, s, func(e ops.ElementResult) error {
 		row := submit.Row{Position: position, Status: task.Status(e.State), Result: e.Result}
 		position++
 		if _, isRead := records[e.ID]; !isRead && (row.Status != task.StatusDone || len(row.Result) == 0) {
 			next := s
 			next.Ranges = []array.Range{{First: row.Position, Last: min(row.Position+rowBatch, some.Last+1) - 1}}
-			list, err := h.api.Elements(ctx, next)
+			list, err := h.Client.Elements(ctx, next)
 			if err != nil {
 				return err
 			}
@@ -178,14 +151,14 @@ func (h httpTransport) rows(ctx context.Context, r taskRef, some array.Range, re
 
 func (h httpTransport) putSchedule(ctx context.Context, name string, s task.Schedule, spec task.Spec) error {
 	s.Spec = task.InlineSpec(spec.WithRequires().Encode())
-	_, err := h.api.PutSchedule(ctx, name, s)
+	_, err := h.Client.PutSchedule(ctx, name, s)
 	return err
 }
 
 func (h httpTransport) deleteSchedule(ctx context.Context, name string) error {
-	return h.api.DeleteSchedule(ctx, name)
+	return h.Client.DeleteSchedule(ctx, name)
 }
 
 func (h httpTransport) setSecret(ctx context.Context, name, value string) error {
-	return h.api.SetSecret(ctx, name, value, false)
+	return h.Client.SetSecret(ctx, name, value, false)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/condition"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/submit"
@@ -180,7 +181,10 @@ func (w *Workflow) Submit(ctx context.Context, c *Client, options ...Option) (*W
 	// The handle is the only way to reach the steps, so this rules out the fallback for older masters.
 	spec.Requires = append(spec.Requires, task.WordWorkflow)
 	children, via := c.submitter(ctx)
-	ref, err := children.Submit(ctx, spec, submit.Elements{}, func(s task.Spec) (taskRef, error) { return via.submitWorkflow(ctx, s) })
+	ref, err := children.Submit(ctx, spec, submit.Elements{}, func(s task.Spec) (ops.Ref, error) {
+		created, err := via.SubmitWorkflow(ctx, s)
+		return created.Ref, err
+	})
 	if err != nil {
 		return nil, fmt.Errorf("mw: submit %s: %w", w.name, err)
 	}

@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/task"
 )
@@ -17,7 +18,7 @@ import (
 // A WorkflowRun is a handle for a submitted [Workflow]. It is safe for concurrent use.
 type WorkflowRun struct {
 	c   *Client
-	ref taskRef
+	ref ops.Ref
 }
 
 // WorkflowRun looks up a previously submitted workflow by its ID. The error wraps [ErrNoTask] if no
@@ -43,7 +44,7 @@ func (r *WorkflowRun) ID() string { return string(r.ref.ID) }
 // Wait blocks until all steps have finished. If the workflow did not succeed, the error is a
 // [*TaskError] whose message names the step that is responsible.
 func (r *WorkflowRun) Wait(ctx context.Context) error {
-	result, err := r.c.transportOf(ctx, r.ref).wait(ctx, r.ref)
+	result, err := r.c.transportOf(ctx, r.ref).Wait(ctx, r.ref)
 	if err != nil {
 		return fmt.Errorf("mw: %w", err)
 	}

@@ -34,8 +34,9 @@ type Selection struct {
 	progress *array.Progress
 }
 
-func newSelection(a *submit.Array) Selection {
-	return Selection{Ref: newRef(a.Handle), Shape: *a.Spec.Array, array: a}
+// NewSelection returns a selection that identifies an array but selects no elements.
+func NewSelection(a *submit.Array) Selection {
+	return Selection{Ref: NewRef(a.Handle), Shape: *a.Spec.Array, array: a}
 }
 
 // Name formats a range of elements as users write it: "42.7" or "42.10-20".
@@ -232,7 +233,7 @@ func (s Selection) hasUnfinished() bool {
 // ElementCounts counts all elements of the array by their current state. It uses only the
 // selection's Ref and Shape.
 func (d Direct) ElementCounts(ctx context.Context, s Selection) (array.Counts, error) {
-	a := submit.Array{Handle: d.handle(s.Ref), Spec: task.Spec{Array: &s.Shape}}
+	a := submit.Array{Handle: d.HandleOf(s.Ref), Spec: task.Spec{Array: &s.Shape}}
 	return a.Counts(ctx)
 }
 
@@ -301,6 +302,14 @@ func (d Direct) ElementResults(ctx context.Context, s Selection, read func(Eleme
 		}
 		return read(r)
 	})
+}
+
+// ElementRows is like [Direct.ElementResults], but includes the whole record of each attempt.
+func (d Direct) ElementRows(ctx context.Context, s Selection, read func(submit.Row) error) error {
+	if err := d.load(ctx, &s); err != nil {
+		return err
+	}
+	return s.array.Rows(ctx, s.progress, s.Ranges, read)
 }
 
 // An ElementOutput describes the attempt that produced an element's output.

@@ -75,9 +75,9 @@ func (d Direct) ElementFailures(ctx context.Context, id task.ID) (*Failures, err
 	positions := make(map[string]int) // of the elements that are alone in a group, by name
 	view := func(w submit.Failure) FailureGroup {
 		if w.Count() == 1 {
-			positions[newSelection(a).Name(w.Elements[0])] = w.Elements[0].First
+			positions[NewSelection(a).Name(w.Elements[0])] = w.Elements[0].First
 		}
-		return FailureGroup{Count: w.Count(), How: w.How, Exit: w.Exit, Text: w.Text, Elements: views(w.Elements[:min(len(w.Elements), maxFailureRanges)], newSelection(a).Name)}
+		return FailureGroup{Count: w.Count(), How: w.How, Exit: w.Exit, Text: w.Text, Elements: views(w.Elements[:min(len(w.Elements), maxFailureRanges)], NewSelection(a).Name)}
 	}
 	v := &Failures{Failed: f.Failed, Looked: f.Looked, Others: f.Others, Ungrouped: f.Looked}
 	counts, countsErr := a.Counts(ctx)

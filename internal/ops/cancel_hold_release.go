@@ -95,10 +95,10 @@ func ControlOne(ctx context.Context, c Controller, action Action, id task.ID) er
 // RequestCancel queues a cancel request without waiting for a master. The error wraps
 // [submit.ErrFinal] if the task has already finished.
 func (d Direct) RequestCancel(ctx context.Context, ref Ref) (request Ref, err error) {
-	h := d.handle(ref)
+	h := d.HandleOf(ref)
 	send := func() error {
 		sent, err := h.RequestCancel(ctx)
-		request = newRef(sent)
+		request = NewRef(sent)
 		return err
 	}
 	if _, err = h.Result(ctx); errors.Is(err, submit.ErrNotEnded) {
@@ -111,5 +111,5 @@ func (d Direct) RequestCancel(ctx context.Context, ref Ref) (request Ref, err er
 
 // AwaitCancel waits until a master has carried out a request from [Direct.RequestCancel].
 func (d Direct) AwaitCancel(ctx context.Context, ref, request Ref) error {
-	return d.handle(ref).AwaitCancel(ctx, d.handle(request))
+	return d.HandleOf(ref).AwaitCancel(ctx, d.HandleOf(request))
 }

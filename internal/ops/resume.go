@@ -100,7 +100,7 @@ func (d Direct) resume(ctx context.Context, ids []task.ID, how rerun.Request, re
 			if errors.Is(err, rerun.ErrNoStep) {
 				err = InvalidError(err.Error())
 			}
-			report(Rerun{w.workflow.ID, newRef(h), plan}, err)
+			report(Rerun{w.workflow.ID, NewRef(h), plan}, err)
 		}
 	}
 	return context.Cause(ctx)

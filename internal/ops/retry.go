@@ -207,7 +207,7 @@ func (r *retrier) resubmit(ctx context.Context, id task.ID) (ref Ref, err error)
 		return Ref{}, fmt.Errorf("retry %s: %w", id, err)
 	}
 	r.retries[id] = h.ID()
-	return newRef(h), nil
+	return NewRef(h), nil
 }
 
 // resubmitFamily submits one retry for several matched runs of an array, because a rule against
@@ -462,5 +462,5 @@ func (d Direct) resubmitElements(ctx context.Context, s Selection, spec task.Spe
 	if err != nil {
 		return Ref{}, fmt.Errorf("retry %s: %w", s.ID, err)
 	}
-	return newRef(h), nil
+	return NewRef(h), nil
 }

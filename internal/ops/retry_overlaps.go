@@ -82,5 +82,5 @@ func (r *retrier) repeatWorkflow(ctx context.Context, t submit.Task) (Ref, error
 	if r.matched && errors.Is(err, submit.ErrSucceeded) {
 		err = nil
 	}
-	return newRef(h), err
+	return NewRef(h), err
 }

@@ -206,5 +206,5 @@ func (d Direct) RunSchedule(ctx context.Context, name string, params map[string]
 	if h != nil {
 		d.AuditLog().Record(ctx, "cron run", name, "task "+h.ID().Short())
 	}
-	return newRef(h), err
+	return NewRef(h), err
 }

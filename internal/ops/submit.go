@@ -22,15 +22,19 @@ type Ref struct {
 	handle *submit.Handle // Optional.
 }
 
-// newRef returns the zero Ref for a nil handle.
-func newRef(h *submit.Handle) Ref {
+// NewRef returns the zero Ref for a nil handle.
+func NewRef(h *submit.Handle) Ref {
 	if h == nil {
 		return Ref{}
 	}
 	return Ref{ID: h.ID(), Joined: h.Joined(), Stamp: h.Stamp(), handle: h}
 }
 
-func (d Direct) handle(ref Ref) *submit.Handle {
+// IsDirect reports whether the Ref has a handle of a direct client.
+func (r Ref) IsDirect() bool { return r.handle != nil }
+
+// HandleOf returns the handle of a task.
+func (d Direct) HandleOf(ref Ref) *submit.Handle {
 	if ref.handle != nil {
 		return ref.handle
 	}
@@ -39,7 +43,7 @@ func (d Direct) handle(ref Ref) *submit.Handle {
 
 // Attach returns a Ref that keeps the identity of its task from the first read on.
 func (d Direct) Attach(ref Ref) Ref {
-	ref.handle = d.handle(ref)
+	ref.handle = d.HandleOf(ref)
 	return ref
 }
 
@@ -59,7 +63,7 @@ func (d Direct) refsOf(ctx context.Context, handles []*submit.Handle, err error)
 	if err == nil {
 		err = d.FollowRetries(ctx, handles)
 	}
-	return views(handles, newRef), err
+	return views(handles, NewRef), err
 }
 
 // SubmitMany creates independent tasks in batches. After an error, the Ref of a task that was not
@@ -77,7 +81,7 @@ func (d Direct) SubmitArray(ctx context.Context, spec task.Spec, values submit.E
 	if a == nil {
 		return Selection{}, err
 	}
-	return newSelection(a), err
+	return NewSelection(a), err
 }
 
 // SubmitTogether creates a workflow atomically. See [submit.Client.SubmitTogether].
@@ -90,7 +94,7 @@ func (d Direct) SubmitTogether(ctx context.Context, key string, members []submit
 // created, if any.
 func (d Direct) ResolveSubmit(ctx context.Context, unknown *submit.UnknownError) ([]Ref, error) {
 	handles, err := unknown.Resolve(ctx)
-	return views(handles, newRef), err
+	return views(handles, NewRef), err
 }
 
 // A Dependency names the tasks that a new task must wait for: by ID, by idempotency key, or by name.

@@ -15,12 +15,12 @@ var ErrElementsGone = errors.New("the history does not keep the elements of an a
 
 // Wait blocks until the task has finished.
 func (d Direct) Wait(ctx context.Context, ref Ref) (submit.Result, error) {
-	return d.handle(ref).Wait(ctx)
+	return d.HandleOf(ref).Wait(ctx)
 }
 
 // Result is like Wait, but returns [submit.ErrNotEnded] instead of blocking.
 func (d Direct) Result(ctx context.Context, ref Ref) (submit.Result, error) {
-	return d.handle(ref).Result(ctx)
+	return d.HandleOf(ref).Result(ctx)
 }
 
 // ResultValue returns the data that the task wrote to $MW_RESULT. Missing data is an error.
@@ -46,17 +46,17 @@ func (d Direct) ResultValue(ctx context.Context, id task.ID) ([]byte, error) {
 
 // Progress returns the last progress report of the running attempt.
 func (d Direct) Progress(ctx context.Context, ref Ref) (task.Progress, error) {
-	return d.handle(ref).Progress(ctx)
+	return d.HandleOf(ref).Progress(ctx)
 }
 
 // Follow streams the output of every attempt until the task has finished.
 func (d Direct) Follow(ctx context.Context, ref Ref, f submit.Follower) (submit.Result, error) {
-	return d.handle(ref).Follow(ctx, f)
+	return d.HandleOf(ref).Follow(ctx, f)
 }
 
 // Output writes the output of a finished task. It returns a [submit.PartialError] if a part is missing.
 func (d Direct) Output(ctx context.Context, ref Ref, r submit.Result, stream submit.Stream, w io.Writer) error {
-	return d.handle(ref).Output(ctx, r, stream, w)
+	return d.HandleOf(ref).Output(ctx, r, stream, w)
 }
 
 // Peek writes the output that the running attempt has produced so far. It returns false if no

@@ -22,7 +22,7 @@ type WorkflowRef struct {
 // SubmitWorkflow creates a workflow and its steps atomically. See [submit.Client.SubmitWorkflow].
 func (d Direct) SubmitWorkflow(ctx context.Context, spec task.Spec) (WorkflowRef, error) {
 	w, steps, err := d.Client.SubmitWorkflow(ctx, spec)
-	return WorkflowRef{newRef(w), views(steps, newRef)}, err
+	return WorkflowRef{NewRef(w), views(steps, NewRef)}, err
 }
 
 // A Step is the view of a task that belongs to a workflow.
