@@ -150,7 +150,7 @@ func (h httpTransport) rows(ctx context.Context, s ops.Selection, some array.Ran
 }
 
 func (h httpTransport) putSchedule(ctx context.Context, name string, s task.Schedule, spec task.Spec) error {
-	s.Spec = task.InlineSpec(spec.WithRequires().Encode())
+	s.Spec = task.Inline(spec.WithRequires().Encode())
 	_, err := h.Client.PutSchedule(ctx, name, s)
 	return err
 }
