@@ -165,6 +165,9 @@ func (w *Worker) awaitCommand(live, ctx context.Context, a *attempt, l *launch) 
 	if end.Terminated() && w.shuttingDown.Load() {
 		end.blame(guard.ErrShutdown)
 	}
+	if a.isShare && l.cmd.Interrupted() { // The shutdown may have ended the ranks, and thereby the task's command.
+		end.cause = guard.ErrShutdown
+	}
 	outOfMemory := l.group.Exceeded()
 	if outOfMemory {
 		end.End = execErrorAsKill(end.End)

@@ -21,9 +21,10 @@ type stopState struct {
 	searches int                // calls of terminate that are in progress
 	found    []proctree.Process // the processes that terminate has found
 
-	lingering bool      // the first process was reaped, but the command has not ended
-	holdUntil time.Time // see holdTime
-	groupGone bool      // the process group is empty, so its ID may be reused
+	lingering  bool      // the first process was reaped, but the command has not ended
+	holdUntil  time.Time // see holdTime
+	hadHandler bool      // the first process had its own handler for SIGTERM
+	groupGone  bool      // the process group is empty, so its ID may be reused
 
 	filters *proctree.FilterWait // set before the command lingers, if it has left processes
 }
@@ -113,12 +114,14 @@ func (g *guard) tryEnd(c *child) bool {
 	waits := time.Now().Before(before.holdUntil)
 	if before.stopping {
 		waits = before.searches > 0 || !before.groupGone || proctree.AnyRunning(before.found) || len(g.orphansOf(c)) > 0
-	} else if !waits {
+	}
+	if !waits {
 		g.syncSignals()
 	}
 
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	waits = waits || c.stopping && g.shutdown.isUnconfirmed()
 	changed := c.stopping != before.stopping || c.holdUntil.After(before.holdUntil)
 	if (waits || changed) && !c.killed && !c.revoked {
 		return false

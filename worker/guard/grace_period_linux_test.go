@@ -2,6 +2,7 @@ package guard
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -89,39 +90,60 @@ func TestGracePeriodEnds(t *testing.T) {
 	})
 }
 
+// The guard promises nothing if the signals of a shutdown are too far apart, so such a run is repeated.
 func TestShutdownInterruptsCommands(t *testing.T) {
-	for _, order := range []string{"guard first", "shell first", "announced"} {
+	for _, order := range []string{"guard first", "shell first", "announced", "already stopping"} {
 		t.Run(order, func(t *testing.T) {
 			t.Parallel()
-			l, line := newTestLauncher(t), "exec sh prog"
-			if order == "shell first" {
-				line = "sh prog; true"
+			for range 20 {
+				if spread, err := shutDownInOrder(t, order); err == nil {
+					return
+				} else if spread < shutdownWindow/2 {
+					t.Fatal(err)
+				}
 			}
-			cmd, pid, saved := startProgram(t, l, line)
-			group, err := syscall.Getpgid(pid)
-			if err != nil {
-				t.Fatal(err)
-			}
-			guard := cmd.link.cmd.Process
-			switch order {
-			case "guard first":
-				_ = guard.Signal(syscall.SIGTERM)
-			case "announced":
-				l.ExpectShutdown()
-			}
-			_ = syscall.Kill(-group, syscall.SIGTERM)
-			awaitDeath(t, "first process", group)
-			if order != "guard first" {
-				_ = guard.Signal(syscall.SIGTERM)
-			}
-			if order != "announced" {
-				l.ExpectShutdown()
-			}
-			if e, cause := cmd.Wait(t.Context(), time.Minute); cause != ErrShutdown || !saved() {
-				t.Errorf("saved = %v; end %+v, cause %v", saved(), e, cause)
-			}
+			t.Fatal("the signals were too far apart in every run")
 		})
 	}
+}
+
+// shutDownInOrder signals a command, its guard and its owner. It returns the time that this took, and an error unless
+// the command was interrupted.
+func shutDownInOrder(t *testing.T, order string) (spread time.Duration, err error) {
+	l, line := newTestLauncher(t), "exec sh prog"
+	if order == "shell first" {
+		line = "sh prog; true"
+	}
+	cmd, pid, saved := startProgram(t, l, line)
+	group, err := syscall.Getpgid(pid)
+	if err != nil {
+		t.Fatal(err)
+	}
+	guard, began := cmd.link.cmd.Process, time.Now()
+	switch order {
+	case "guard first":
+		_ = guard.Signal(syscall.SIGTERM)
+	case "announced":
+		l.ExpectShutdown()
+	}
+	if order == "already stopping" {
+		_ = guard.Signal(syscall.SIGCONT)
+		cmd.signal(syscall.SIGTERM)
+	} else {
+		_ = syscall.Kill(-group, syscall.SIGTERM)
+	}
+	awaitDeath(t, "first process", group)
+	if order != "guard first" {
+		_ = guard.Signal(syscall.SIGTERM)
+	}
+	if order != "announced" {
+		l.ExpectShutdown()
+	}
+	spread = time.Since(began)
+	if e, cause := cmd.Wait(t.Context(), time.Minute); cause != ErrShutdown || !saved() {
+		return spread, fmt.Errorf("saved = %v; end %+v, cause %v", saved(), e, cause)
+	}
+	return spread, nil
 }
 
 func TestStopDuringHoldKeepsTheOutcome(t *testing.T) {
@@ -152,7 +174,7 @@ func TestHoldTime(t *testing.T) {
 		{End{Signal: syscall.SIGHUP}, "make", time.Millisecond, time.Second},
 		{End{}, "trap 'exit 0' TERM; make", 2 * time.Second, 200 * time.Millisecond},
 	} {
-		if got := holdTime(&tt.end, tt.ran, []string{"sh", "-c", tt.line}); got != tt.want {
+		if got := holdTime(&tt.end, tt.ran, trapsTermination(tt.line)); got != tt.want {
 			t.Errorf("%+v: got %v", tt, got)
 		}
 	}

@@ -55,6 +55,9 @@ func (g *guard) awaitFilters(c *child) {
 	for pause := time.Millisecond; ; pause = min(2*pause, proctree.PollInterval) {
 		isPending := c.filters.Pending(leftovers)
 		running := countRunning(leftovers())
+		if !hasTags && c.filters.Expected && proctree.GroupExists(c.pid) {
+			isPending, running = c.filters.PendingInGroup(c.pid), 1
+		}
 		g.mu.Lock()
 		c.groupGone = c.groupGone || !proctree.GroupExists(c.pid)
 		isStopped := c.stopping || c.killed || c.revoked

@@ -41,6 +41,7 @@ func (g *guard) reap(dead exit) {
 	if c != nil && time.Since(c.admitted) >= minSyncAge {
 		g.syncSignals()
 	}
+	hadHandler := c != nil && time.Since(c.admitted) >= minHoldAge && proctree.HadHandler(dead.pid, syscall.SIGTERM)
 	g.reaping.Lock()
 	var leftovers []int
 	if c != nil {
@@ -52,8 +53,9 @@ func (g *guard) reap(dead exit) {
 	unmonitored := false
 	if c != nil {
 		delete(g.pids, dead.pid)
-		c.end.Leftovers = running
-		if len(leftovers) > 0 && !status.Signaled() {
+		c.end.Leftovers, c.hadHandler = running, hadHandler
+		hasLeftovers := len(leftovers) > 0 || !hasTags && proctree.GroupExists(dead.pid)
+		if hasLeftovers && !status.Signaled() {
 			c.filters = proctree.NewFilterWait(c.Argv)
 		}
 		if g.reportsUsage {

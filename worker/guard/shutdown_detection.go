@@ -33,6 +33,9 @@ const ownerNumber = 0
 // minSyncAge is the age from which the exit of a command is worth a call of syncSignals.
 const minSyncAge = 20 * time.Millisecond
 
+// minHoldAge is the age from which an ordinary exit may be held; see holdTime.
+const minHoldAge = 100 * time.Millisecond
+
 // shutdownSignals lists the signals of a shutdown. SIGCONT only announces it: Slurm sends that signal
 // before SIGTERM, and so does [Launcher.ExpectShutdown].
 var shutdownSignals = []os.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGCONT}
@@ -102,6 +105,14 @@ func (g *guard) checkShutdownLocked() {
 	}
 }
 
+// isUnconfirmed reports whether a shutdown may have begun whose signal has not reached the owner yet.
+func (s *shutdownState) isUnconfirmed() bool {
+	return !s.confirmed && (time.Since(s.announced) < shutdownWindow || time.Since(s.signaled) < confirmationWindow)
+}
+
+// Interrupted reports whether a shutdown has reached a command that [Command.Wait] was already stopping.
+func (c *Command) Interrupted() bool { return len(c.interrupted) > 0 }
+
 // interruptLocked starts a command's grace period without signaling it, and notifies the owner.
 func (g *guard) interruptLocked(c *child) {
 	if !c.reaped && !c.interrupted {
@@ -127,7 +138,8 @@ func (g *guard) holdLocked(c *child) time.Duration {
 	if g.shutdown.signals == nil {
 		return 0
 	}
-	hold := max(holdTime(&c.end, time.Since(c.began), c.Argv), time.Until(c.holdUntil))
+	hasTrap := c.hadHandler || slices.ContainsFunc(c.Argv, trapsTermination)
+	hold := max(holdTime(&c.end, time.Since(c.began), hasTrap), time.Until(c.holdUntil))
 	if !g.shutdown.announced.IsZero() {
 		hold = max(hold, shutdownWindow-time.Since(g.shutdown.announced))
 	}
@@ -137,16 +149,16 @@ func (g *guard) holdLocked(c *child) time.Duration {
 // holdTime returns how long the guard waits for its own signal after a command's exit, because an
 // unannounced shutdown may reach the command first. The time grows with the likelihood that a signal has
 // caused the exit. It is 0 for an ordinary short command.
-func holdTime(e *End, ran time.Duration, argv []string) time.Duration {
-	const brief, long = 100 * time.Millisecond, 10 * time.Second
+func holdTime(e *End, ran time.Duration, hasTrap bool) time.Duration {
+	const long = 10 * time.Second
 	switch {
 	case e.Terminated():
 		return shutdownWindow
 	case e.endedBy(syscall.SIGKILL):
 		return shutdownWindow / 4
-	case ran < brief:
+	case ran < minHoldAge:
 		return 0
-	case e.Code != 0 || e.Signal != 0 || slices.ContainsFunc(argv, trapsTermination):
+	case e.Code != 0 || e.Signal != 0 || hasTrap:
 		return min(ran/10, shutdownWindow)
 	case ran >= long:
 		return min(ran/1000, shutdownWindow)

@@ -103,6 +103,9 @@ func runRanks(s *stream, req *Request, stop <-chan struct{}) (code int, hungUp c
 			exit := exitOf(p.cmd.ProcessState)
 			codes[i] = exit.Code
 			s.sendJSON(frameExit, p.id, exit)
+			if exit.Signal == "" {
+				n.awaitFilters(p)
+			}
 		})
 	}
 	exits.Wait()

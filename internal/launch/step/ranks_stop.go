@@ -48,6 +48,29 @@ func (n *nodeStep) signal(sig syscall.Signal) {
 	}
 }
 
+// awaitFilters waits for the process substitutions of a rank that has exited, unless the step is stopped.
+func (n *nodeStep) awaitFilters(p *process) {
+	filters := proctree.NewFilterWait(p.cmd.Args)
+	for p.hasGroup() && filters.PendingInGroup(p.cmd.Process.Pid) {
+		if n.termination.isSignaled() {
+			return
+		}
+		time.Sleep(proctree.PollInterval)
+	}
+	if filters.Unfinished() {
+		n.stream.send(frameStderr, p.id, []byte(unfinishedFilterWarning))
+	}
+}
+
+const unfinishedFilterWarning = "srun: warning: a process that reads from a pipe is killed when the step ends; " +
+	"end the command with \"wait\" to let it finish\n"
+
+func (t *termination) isSignaled() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.begun || t.over
+}
+
 // awaitCleanup waits until the descendants of terminated ranks have exited or have received SIGKILL.
 // The codes are the exit codes of all ranks.
 func (n *nodeStep) awaitCleanup(codes []int) {

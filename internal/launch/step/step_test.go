@@ -117,3 +117,15 @@ func FuzzFrameAndEndpoint(f *testing.F) {
 		}
 	})
 }
+
+func TestStepWaitsForProcessSubstitutions(t *testing.T) {
+	key, agent := startAgent(t)
+	const script = "exec bash -c 'echo data > >(sleep 0.2; cat)'"
+	run, err := Start(t.Context(), key, []Target{shellTarget(Endpoint{}, 0, script), shellTarget(agent, 1, script)}, strings.NewReader(""))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := transcript(run), []string{"0 exit 0", "0 printed data", "1 exit 0", "1 printed data"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

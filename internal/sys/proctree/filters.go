@@ -3,7 +3,9 @@ package proctree
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
+	"strconv"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -11,12 +13,13 @@ import (
 
 // A FilterWait decides how long to wait for the filters that a command has left. A filter is a process whose stdin
 // is a pipe without writers, such as the gzip of "tee >(gzip > f)". Bash does not wait for it, and killing it would
-// truncate its output. Systems without /proc have no filters.
+// truncate its output.
 type FilterWait struct {
 	// Expected is true if the command's text has a process substitution and no piped background job. Otherwise the
 	// wait is short, because a server that was started with a pipe looks like a filter but never exits.
 	Expected bool
 
+	hasJobs bool // the command's text may start a background job
 	began   time.Time
 	filters []Process // remembered, because a filter may close its stdin before it finishes
 }
@@ -28,7 +31,9 @@ const (
 
 // NewFilterWait starts the wait for a command that has just exited.
 func NewFilterWait(argv []string) *FilterWait {
-	return &FilterWait{Expected: slices.ContainsFunc(argv, expectsFilters), began: time.Now()}
+	return &FilterWait{
+		Expected: slices.ContainsFunc(argv, expectsFilters), hasJobs: slices.ContainsFunc(argv, mayStartJob), began: time.Now(),
+	}
 }
 
 // Pending reports whether to keep waiting. The orphans function lists the command's processes whose parent has exited.
@@ -39,6 +44,39 @@ func (w *FilterWait) Pending(orphans func() []int) bool {
 	}
 	// A filter that exits during the first scan can end the input of a process that was already examined.
 	return time.Since(w.began) < limit && (AnyRunning(w.filters) || w.scan(orphans()) || w.scan(orphans()))
+}
+
+// PendingInGroup is like Pending for a caller that does not adopt orphans. It examines the command's process group.
+func (w *FilterWait) PendingInGroup(group int) bool {
+	if !GroupExists(group) {
+		return false
+	}
+	if runtime.GOOS == "linux" {
+		return w.Pending(func() []int { return groupOrphans(group) })
+	}
+	// Without /proc, a filter looks like any other member of the group.
+	waited := time.Since(w.began)
+	return w.Expected && (waited < otherFilterTime || !w.hasJobs && waited < expectedFilterTime)
+}
+
+// Unfinished reports whether a filter is still running.
+func (w *FilterWait) Unfinished() bool { return AnyRunning(w.filters) }
+
+// groupOrphans returns the members of a process group whose parent is outside it.
+func groupOrphans(group int) (pids []int) {
+	isMember := func(pid int) bool {
+		own, err := unix.Getpgid(pid)
+		return err == nil && own == group
+	}
+	entries, _ := os.ReadDir("/proc")
+	for _, e := range entries {
+		if pid, err := strconv.Atoi(e.Name()); err == nil && isMember(pid) {
+			if p, ok := Find(pid); ok && !isMember(p.Parent) {
+				pids = append(pids, pid)
+			}
+		}
+	}
+	return pids
 }
 
 func (w *FilterWait) scan(pids []int) (found bool) {

@@ -37,3 +37,8 @@ func readsFixedText(s *syntax.Stmt) bool {
 	}
 	return slices.ContainsFunc(s.Redirs, func(r *syntax.Redirect) bool { return r.Hdoc != nil || r.Op == syntax.WordHdoc })
 }
+
+// mayStartJob reports whether shell code has an ampersand that is not part of a longer operator.
+func mayStartJob(code string) bool {
+	return strings.Contains(strings.NewReplacer("&&", "", ">&", "", "<&", "", "&>", "", "|&", "").Replace(code), "&")
+}

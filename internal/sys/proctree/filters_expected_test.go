@@ -21,3 +21,11 @@ func TestExpectedFilters(t *testing.T) {
 		}
 	}
 }
+
+func TestMayStartJob(t *testing.T) {
+	for code, want := range map[string]bool{"a && b 2>&1 |& tee >(c) &> f": false, "a & b > >(c)": true} {
+		if got := mayStartJob(code); got != want {
+			t.Errorf("%s: got %v, want %v", code, got, want)
+		}
+	}
+}

@@ -42,3 +42,12 @@ func onMainThread() bool {
 	process, thread, _ := strings.Cut(link, "/task/")
 	return process == thread
 }
+
+// HadHandler reports whether a child that has exited, but has not been reaped, had chosen to handle a signal.
+// A runtime that handles all signals, as Go and Java do, does not count.
+func HadHandler(pid int, sig syscall.Signal) bool {
+	status, _ := os.ReadFile(procPath(pid, "status"))
+	caught, _ := strconv.ParseUint(statusField(status, "SigCgt"), 16, 64)
+	isRuntime := has(caught, syscall.SIGSEGV) && has(caught, syscall.SIGQUIT)
+	return has(caught, sig) && !isRuntime
+}
