@@ -37,7 +37,7 @@ func (l *lifetime) begin(cfg *Config) {
 	if cfg.IdleTimeout > 0 || cfg.Ticket != "" {
 		l.drain = make(chan struct{})
 	}
-	if s := cfg.previous; s != nil {
+	if s := cfg.previous; s != nil && !s.Deadline.IsZero() {
 		l.deadline, l.exitBy, l.maxGrace = s.Deadline, s.ExitBy, s.MaxGrace
 	} else if cfg.TimeLimit > 0 {
 		end, shutdown := time.Now().Add(cfg.TimeLimit), allocation.ShutdownTime(cfg.TimeLimit, cfg.StopGrace)

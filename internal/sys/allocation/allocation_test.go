@@ -1,9 +1,12 @@
 package allocation
 
 import (
+	"context"
 	"errors"
+	"os/exec"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -56,6 +59,7 @@ func TestDetect(t *testing.T) {
 		{"invalid time", inSlurm, "42 INVALID", 8, 0, 0, true},
 		{"OpenPBS", inPBS + "NCPUS=4", qstat + "    stime = Mon Mar  2 09:50:00 2026\n", 4, 4096, 72*time.Hour - 10*time.Minute, false},
 		{"Torque", inPBS + "PBS_NUM_PPN=3", qstat, 3, 4096, 72*time.Hour - 9*time.Minute, false},
+		{"Torque without qstat", inPBS + "PBS_NUM_PPN=3 PBS_WALLTIME=3600", "", 3, 0, time.Hour, true},
 		{"no qstat", inPBS + "NCPUS=4", "", 4, 0, 0, true},
 	} {
 		l, err := fake(tt.env, tt.output).detect()
@@ -77,4 +81,26 @@ func FuzzDetect(f *testing.F) {
 			t.Errorf("negative limits: %+v", l)
 		}
 	})
+}
+
+func TestRetry(t *testing.T) {
+	busy := errors.New("socket timed out")
+	for _, tt := range []struct {
+		failure  error
+		patience time.Duration
+		calls    int
+	}{{busy, time.Hour, 10}, {busy, 5 * time.Second, 3}, {busy, 0, 1}, {exec.ErrNotFound, time.Hour, 1}} {
+		synctest.Test(t, func(t *testing.T) {
+			calls := 0
+			_, err := Retry(t.Context(), tt.patience, func(context.Context) (Limits, error) {
+				if calls++; calls < 10 {
+					return Limits{}, tt.failure
+				}
+				return Limits{}, nil
+			})
+			if calls != tt.calls || (err == nil) != (calls == 10) {
+				t.Errorf("%+v: got %d calls and the error %v", tt, calls, err)
+			}
+		})
+	}
 }

@@ -14,6 +14,10 @@ func (s source) pbs() (Limits, error) {
 	l := Limits{Job: "PBS job " + id, CPUs: int(min(cmp.Or(s.number("NCPUS"), s.number("PBS_NUM_PPN")), 1<<16))}
 	out, err := s.run("qstat", "-f", id)
 	if err != nil {
+		// Torque exports the limit, but not the start of the job.
+		if seconds := s.number("PBS_WALLTIME"); seconds > 0 && s.number("PBS_NUM_PPN") > 0 {
+			l.End = s.now.Add(time.Duration(seconds) * time.Second)
+		}
 		return l, err
 	}
 	attributes := make(map[string]string)

@@ -98,7 +98,9 @@ Examples:
 			if err != nil {
 				return err
 			}
-			if err := fitToAllocation(c, &cfg); err != nil {
+			running, stop := context.WithCancel(context.WithoutCancel(c.Context))
+			defer stop()
+			if err := fitToAllocation(running, c, &cfg, stop); err != nil {
 				return err
 			}
 			signals := interrupt.NotifyHangup(interrupt.Notify())
@@ -119,7 +121,7 @@ Examples:
 				}
 			}
 			go serveReloads(c.Context, reloads, w, cfg)
-			return runWorker(context.WithoutCancel(c.Context), signals, w, c.Duration("drain-timeout"), cmdline.Notifier(c, cfg.Log))
+			return runWorker(running, signals, w, c.Duration("drain-timeout"), cmdline.Notifier(c, cfg.Log))
 		},
 	}
 }

@@ -1,25 +1,35 @@
 package daemoncmd
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/internal/sys/allocation"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
+	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
 )
 
 // fitToAllocation applies the limits of the enclosing Slurm or PBS job. The flags --slots and --offer
 // override them, and --time-limit can only shorten the time.
-func fitToAllocation(c *cli.Context, cfg *worker.Config) error {
-	job, err := allocation.Detect(c.Context)
+// If the time limit becomes known only later, it calls stop before that limit, unless ctx is done.
+func fitToAllocation(ctx context.Context, c *cli.Context, cfg *worker.Config, stop func()) error {
+	patience := 5 * time.Second
+	if worker.IsReloaded() { // The lease of the adopted commands is running out.
+		patience = 0
+	}
+	job, err := allocation.Retry(c.Context, patience, allocation.Detect)
 	if job.Job == "" {
 		return nil
 	}
 	if err != nil {
+		go stopAtLateLimit(ctx, cfg.Log, cfg.StopGrace, stop)
 		cfg.Log.Warn().Err(err).Msgf("cannot read all limits of %s; use --time-limit and --offer to set them", job.Job)
 	}
 	if job.CPUs > 0 && !c.IsSet("slots") {
@@ -39,6 +49,21 @@ func fitToAllocation(c *cli.Context, cfg *worker.Config) error {
 	}
 	cfg.Log.Info().Int("slots", cfg.Slots).Stringer("offers", cfg.Offers).Stringer("time_limit", cfg.TimeLimit.Round(time.Second)).Msg("running in " + job.Job)
 	return nil
+}
+
+// stopAtLateLimit queries the batch system until it responds, and calls stop before the job's time limit.
+// It returns early if ctx is done.
+func stopAtLateLimit(ctx context.Context, log zerolog.Logger, grace time.Duration, stop func()) {
+	job, err := allocation.Retry(ctx, math.MaxInt64, allocation.Detect)
+	if err != nil || job.End.IsZero() {
+		return
+	}
+	left := time.Until(job.End)
+	log.Info().Stringer("time_limit", left.Round(time.Second)).Msg("read the time limit of " + job.Job)
+	if ctxtime.Sleep(ctx, left-allocation.ShutdownTime(left, grace)) == nil {
+		log.Info().Msg("the time limit is near; stopping running tasks and handing them back")
+		stop()
+	}
 }
 
 // maxUnnamedWorkers is the number of workers that can run on one host without --name.
