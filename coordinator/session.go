@@ -212,6 +212,7 @@ type Client struct {
 	mu     sync.Mutex // protects the fields below
 	s      *Session   // the latest session, which may have ended
 	closed bool
+	abort  context.CancelCauseFunc // ends the latest attempt to connect; may be nil
 }
 
 // NewClient returns a client. It connects at the first call of [Client.Session].
@@ -231,10 +232,18 @@ func (c *Client) Session(ctx context.Context) (*Session, error) {
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	c.mu.Lock()
+	c.abort = abort
+	c.mu.Unlock()
 	if s, err := c.current(); s != nil || err != nil {
 		return s, err
 	}
 	s, err := Connect(ctx, c.cfg)
+	if err != nil && context.Cause(ctx) == ErrClosed {
+		return nil, ErrClosed
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -262,12 +271,15 @@ func (c *Client) current() (*Session, error) {
 	return nil, nil
 }
 
-// Close closes the session. After that, Session returns [ErrClosed].
+// Close closes the session, or ends the attempt to connect. After that, Session returns [ErrClosed].
 func (c *Client) Close() error {
 	c.mu.Lock()
-	s := c.s
+	s, abort := c.s, c.abort
 	c.closed = true
 	c.mu.Unlock()
+	if abort != nil {
+		abort(ErrClosed)
+	}
 	if s == nil {
 		return nil
 	}

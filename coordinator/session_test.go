@@ -451,3 +451,16 @@ func TestZeroSessionHasNoLease(t *testing.T) {
 		t.Errorf("got lease %v, ID %d, timeout %v, context %v, want zero values", s.Lease(), s.ID(), s.Timeout(), s.Context())
 	}
 }
+
+func TestClientCloseEndsAttemptToConnect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		refuse := func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
+		c := coordinator.NewClient(coordinator.Config{Servers: []string{"127.0.0.1:1"}, Dial: refuse})
+		time.AfterFunc(time.Second, func() { _ = c.Close() })
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if _, err := c.Session(ctx); !errors.Is(err, coordinator.ErrClosed) {
+			t.Errorf("got %v, want ErrClosed", err)
+		}
+	})
+}

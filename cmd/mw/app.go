@@ -9,6 +9,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/benchcmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/clustercmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/daemoncmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/hostcmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/servercmd"
@@ -138,5 +139,5 @@ func noCommand(c *cli.Context) error {
 func runLine(ctx context.Context, argv []string) error {
 	ctx = caller.With(ctx, caller.Identity{Name: caller.LocalUser(task.CheckOwner)})
 	argv = slurmcmd.Dispatch(argv)
-	return cmdline.Run(ctx, appFor(argv), argv)
+	return connect.WhileTrusted(ctx, func(ctx context.Context) error { return cmdline.Run(ctx, appFor(argv), argv) })
 }

@@ -114,12 +114,15 @@ func WithTimeout(c *cli.Context, connect func(context.Context) error) error {
 // "connected" function. A failed first connection is then reported only once, as the command's
 // error. A later disconnect is logged as a warning.
 func QuietConfig(c *cli.Context) (cfg coordinator.Config, connected func(), err error) {
-	log, connected, err := quietLogger(c)
+	log, unmute, err := quietLogger(c)
 	if err != nil {
 		return cfg, nil, err
 	}
 	cfg, err = Config(c, log)
-	return cfg, connected, err
+	return cfg, func() {
+		unmute()
+		watchTrust(c)
+	}, err
 }
 
 func quietLogger(c *cli.Context) (log zerolog.Logger, connected func(), err error) {
@@ -164,6 +167,7 @@ func OpenClient(c *cli.Context) (ops.Queue, error) {
 		return nil, err
 	}
 	connected()
+	closeOnTrustLoss(c, client)
 	return withinTask(ops.Direct{Client: client, Coordinator: cfg}), nil
 }
 

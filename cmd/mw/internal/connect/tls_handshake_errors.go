@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"time"
 
 	"github.com/mwqueue/mw/access"
 	"github.com/urfave/cli/v2"
@@ -21,6 +22,8 @@ type handshakeErrors struct {
 	mu      sync.Mutex // protects the fields below
 	servers int
 	failed  map[string]bool // the addresses of the servers that failed
+	since   time.Time       // since when all servers have failed
+	onLoss  func(error)     // see watchTrust; may be nil
 }
 
 type handshakeErrorsKey struct{}
@@ -64,14 +67,21 @@ func (r *handshakeErrors) allFailed() bool {
 	return len(r.failed) >= r.servers
 }
 
-// record stores whether a server's latest failure was a certificate error.
+// record stores whether a server's latest result was a certificate error.
 func (r *handshakeErrors) record(addr string, err error) {
 	r.mu.Lock()
-	defer r.mu.Unlock()
+	if len(r.failed) < r.servers {
+		r.since = time.Now()
+	}
 	if isCertificateError(err) {
 		r.failed[addr] = true
 	} else {
 		delete(r.failed, addr)
+	}
+	isLost, onLoss := len(r.failed) >= r.servers && time.Since(r.since) >= trustPatience, r.onLoss
+	r.mu.Unlock()
+	if isLost && onLoss != nil {
+		onLoss(err)
 	}
 }
 
@@ -89,7 +99,7 @@ type trackedConn struct {
 
 func (c *trackedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if err != nil && isCertificateError(err) {
+	if err == nil || isCertificateError(err) {
 		c.r.record(c.addr, err)
 	}
 	return n, err

@@ -6,6 +6,8 @@ import (
 	"io"
 	"net"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/mwqueue/mw/access"
 	"github.com/urfave/cli/v2"
@@ -48,4 +50,29 @@ func TestCertificateErrorsFailFast(t *testing.T) {
 	if try("a"); r.hopeless.Err() == nil {
 		t.Error("did not give up after both servers rejected the certificate")
 	}
+}
+
+func TestLastingCertificateErrorsEndCommand(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		err := WhileTrusted(t.Context(), func(ctx context.Context) error {
+			c := cli.NewContext(nil, nil, &cli.Context{Context: ctx})
+			r := handshakeErrorsOf(c, 1)
+			request, client := io.Pipe()
+			watchTrust(c)
+			closeOnTrustLoss(c, client)
+			for _, err := range []error{access.ErrRefused, nil, access.ErrRefused, io.EOF, io.EOF, access.ErrRefused} {
+				r.record("a", err)
+				if time.Sleep(trustPatience); ctx.Err() != nil {
+					t.Fatalf("gave up after the result %v", err)
+				}
+			}
+			r.record("a", access.ErrRefused)
+			<-ctx.Done()
+			_, err := io.ReadAll(request)
+			return err
+		})
+		if !errors.Is(err, access.ErrRefused) {
+			t.Errorf("got %v, want the certificate error", err)
+		}
+	})
 }
