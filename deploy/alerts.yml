@@ -144,11 +144,11 @@ groups:
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#blob-store-problems
 
       - alert: MwUploadsPending
-        expr: mw_worker_spool_blobs > 0
+        expr: mw_worker_spool_blobs > 0 or mw_master_spool_blobs > 0
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: The worker {{ $labels.instance }} has {{ $value | humanize }} blobs that are not in the blob store yet. "mw store" shows the error.
+          summary: The process {{ $labels.instance }} has {{ $value | humanize }} blobs that are not in the blob store yet. "mw store" shows the error.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#blob-store-problems
 
       - alert: MwServerDown

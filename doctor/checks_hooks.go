@@ -15,17 +15,18 @@ import (
 // hooksTimeout limits the query for the master's report on hooks.
 const hooksTimeout = 2 * time.Second
 
-// collectHooks reads the master's reports on hooks and order keys. Another check reports an unreachable master.
+// collectHooks reads the master's reports on hooks, order keys and standbys. Another check reports an unreachable master.
 func (q *Queue) collectHooks(ctx context.Context, _ *coordinator.Session, client *submit.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, hooksTimeout)
 	defer cancel()
 	var view struct { // A subset of master.View.
 		Role      string
+		Members   []masterProcess
 		Hooks     *hookhealth.Report
 		OrderKeys orderkey.Report `json:"order_keys"`
 	}
 	if client.ReadBoard(ctx, &view) == nil && view.Role == "leading" {
-		q.hooks, q.orderKeys = view.Hooks, view.OrderKeys
+		q.hooks, q.orderKeys, q.masters = view.Hooks, view.OrderKeys, view.Members
 	}
 	return nil
 }
@@ -39,7 +40,7 @@ func findHookProblems(f *Facts) (found []Finding, known bool) {
 		r = *f.Queue.hooks
 		r.Failures = slices.Clone(r.Failures)
 	}
-	for _, t := range f.Queue.Recent { // The master's report omits the failures from before the master started.
+	for _, t := range f.Queue.Recent { // The master's report omits hooks that failed while no master was running.
 		if t.Spec.HookOf != "" && task.Status(t.State).IsFailure() && !t.Ended.IsZero() && !t.Retried() {
 			r.AddFailure(hookhealth.Failure{Task: t.ID.Short(), State: t.State, Ended: t.Ended})
 		}

@@ -184,6 +184,14 @@ func findOldVersions(f *Facts) (found []Finding, known bool) {
 			Text: "the mw on this machine is older than " + of, Do: "upgrade mw on this machine",
 		})
 	}
+	for _, m := range f.Queue.masters {
+		if isOlderRelease(m.Version, term.Version) {
+			found = append(found, Finding{
+				About: m.Addr, Do: "upgrade or stop that standby",
+				Text: fmt.Sprintf("the standby %s (%s) is older than %s: after a failover, it may ignore or mishandle newer features", m.Addr, m.Version, of),
+			})
+		}
+	}
 	var old, lacking []string
 	for _, w := range f.liveWorkers() {
 		if less := missingCapabilities(term.Knows, w.Knows); w.Version != "" && len(less) > 0 && !w.isRemote() {
@@ -198,6 +206,20 @@ func findOldVersions(f *Facts) (found []Finding, known bool) {
 		})
 	}
 	return found, true
+}
+
+// A masterProcess is a subset of master.Member. A standby announces its version, but not its capabilities.
+type masterProcess struct{ Addr, Version string }
+
+// isOlderRelease compares the major and minor numbers of two versions. It returns false if either has none.
+func isOlderRelease(version, than string) bool {
+	var numbers [2][2]int
+	for i, text := range []string{version, than} {
+		if _, err := fmt.Sscanf(strings.TrimPrefix(text, "v"), "%d.%d", &numbers[i][0], &numbers[i][1]); err != nil {
+			return false
+		}
+	}
+	return slices.Compare(numbers[0][:], numbers[1][:]) < 0
 }
 
 // missingCapabilities returns the capabilities in the words slice that are not in the known slice.

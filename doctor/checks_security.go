@@ -122,7 +122,7 @@ func findExpiringCertificates(f *Facts) (found []Finding, known bool) {
 		}
 		found = append(found, Finding{
 			About: name, Text: fmt.Sprintf("the certificate of %s%s %s", name, file, expiryText(left)),
-			Do: "renew it with mw access issue, or renew all certificates with mw access renew --days N",
+			Do: "renew it with mw access issue, or renew all certificates with mw access renew --days N; if its CA expires first, replace the CA",
 		})
 	}
 	for _, s := range f.distinctServers() {
@@ -133,6 +133,7 @@ func findExpiringCertificates(f *Facts) (found []Finding, known bool) {
 	for _, k := range f.keyFiles() {
 		note(k.name, ", in "+k.Path+",", k.Issued, k.Expires)
 	}
+	found = append(found, f.expiringTLSFiles()...)
 	if f.Queue == nil {
 		return found, false
 	}
@@ -143,6 +144,31 @@ func findExpiringCertificates(f *Facts) (found []Finding, known bool) {
 		})
 	}
 	return found, true
+}
+
+// expiringTLSFiles checks the files that --tls-cert and --tls-ca name on this machine, the master and the workers.
+func (f *Facts) expiringTLSFiles() (found []Finding) {
+	keys := f.keyFiles()
+	note := func(name string, certificate, ca *machine.KeyFile) {
+		for i, k := range []*machine.KeyFile{certificate, ca} {
+			if k == nil || k.Expires.IsZero() || !certexpiry.Due(k.Issued, k.Expires, f.Now) || slices.Contains(keys, namedKeyFile{name, *k}) {
+				continue
+			}
+			kind := []string{"certificate", "CA"}[i]
+			found = append(found, Finding{
+				About: name, Text: fmt.Sprintf("the %s of %s, in %s, %s", kind, name, k.Path, expiryText(k.Expires.Sub(f.Now))),
+				Do: "replace the file",
+			})
+		}
+	}
+	note("this machine", f.certificate, f.ca)
+	if f.Queue != nil {
+		note("the active master", f.Queue.Master.Certificate, f.Queue.Master.CA)
+		for _, w := range f.liveWorkers() {
+			note(w.Instance, w.Answer.Certificate, w.Answer.CA)
+		}
+	}
+	return found
 }
 
 func expiryText(left time.Duration) string {

@@ -42,6 +42,9 @@ type Config struct {
 	Keys   []string
 	Access bool
 
+	// CertFile and CAFile are the paths of this machine's certificate and trusted CAs, if they have their own files.
+	CertFile, CAFile string
+
 	// AccessErr is the error from loading the access file, which prevents contacting the servers.
 	AccessErr error
 }
@@ -58,6 +61,7 @@ const (
 func Look(ctx context.Context, cfg Config) Facts {
 	f := Facts{Now: time.Now(), Servers: slices.Clone(cfg.Servers), Access: cfg.Access, AccessErr: cfg.AccessErr}
 	f.Host, _ = os.Hostname()
+	f.certificate, f.ca = machine.KeyFileOf(cfg.CertFile), machine.KeyFileOf(cfg.CAFile)
 	for _, path := range cfg.Keys {
 		if k := machine.KeyFileOf(path); k != nil {
 			f.Keys = append(f.Keys, *k)

@@ -26,8 +26,11 @@ type Facts struct {
 	Host    string    // this machine's host name
 	Servers []Server  // all configured servers
 
-	Keys   []machine.KeyFile // this machine's private key files
-	Access bool              // this machine is using an access file
+	Keys []machine.KeyFile // this machine's private key files
+
+	certificate, ca *machine.KeyFile // see Config.CertFile
+
+	Access bool // this machine is using an access file
 
 	AccessErr error // why the access file cannot be used
 
@@ -82,6 +85,7 @@ type Queue struct {
 	Stuck     []Stuck
 
 	hooks     *hookhealth.Report // from the active master
+	masters   []masterProcess    // from the active master
 	orderKeys orderkey.Report    // from the active master
 
 	store          blobstore.StoreHealth

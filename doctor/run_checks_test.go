@@ -179,6 +179,11 @@ var problemCases = []problemCase{
 	{"journals", func(f *Facts) { f.Queue.shortages = []durable.Shortage{{Task: "task-0000000007", Usage: "900"}} }, "task 7 has 900"},
 	{"secrets", func(f *Facts) { f.Queue.missingSecrets = []secretUse{{"task 7", "", "DB"}} }, "task 7 needs the secret DB"},
 	{"expiry", func(f *Facts) { f.Queue.Master.APICertificate = &machine.KeyFile{Expires: noon} }, "HTTP API.* has expired"},
+	{"expiry", func(f *Facts) { f.ca = &machine.KeyFile{Expires: noon} }, "the CA of this machine.* has expired"},
+	{"expiry", func(f *Facts) { f.Queue.Workers[0].Answer.Certificate = &machine.KeyFile{Expires: noon} }, "the certificate of d-01234567"},
+	{"versions", func(f *Facts) {
+		f.Queue.masters = []masterProcess{{"a", "1.2.0-dev"}, {"b", "1.10.0"}, {"c", ""}, {"d", "v1.1.0"}}
+	}, `the standby d \(v1.1.0\) is older`},
 	{"tokens", func(f *Facts) {
 		f.Queue.tokens = []auth.Token{{Name: "ci", Role: auth.User, Created: noon.Add(-50 * week), Expires: noon.Add(week)}}
 	}, "the user token ci expires in 7 days"},

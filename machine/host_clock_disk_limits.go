@@ -77,6 +77,10 @@ type Report struct {
 	// Key is the file with which the process authenticates, or nil if it has no credentials.
 	Key *KeyFile `json:"key,omitempty"`
 
+	// Certificate and CA are the process's certificate and its trusted CAs, if they have their own files.
+	Certificate *KeyFile `json:"certificate,omitempty"`
+	CA          *KeyFile `json:"ca,omitempty"`
+
 	// APICertificate is the certificate of a master's HTTP API, or nil if the API has none of its own.
 	APICertificate *KeyFile `json:"api_certificate,omitempty"`
 

@@ -1,19 +1,19 @@
 package machine
 
 import (
-	"crypto/x509"
-	"encoding/pem"
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/mwqueue/mw/internal/sys/certchain"
 )
 
 // A KeyFile describes a file that contains a private key. It includes no secrets.
 type KeyFile struct {
 	Path    string    `json:"path"`
 	Open    bool      `json:"open,omitempty"`   // the file is world-readable
-	Issued  time.Time `json:"issued,omitzero"`  // start of the first certificate's validity
-	Expires time.Time `json:"expires,omitzero"` // end of the first certificate's validity
+	Issued  time.Time `json:"issued,omitzero"`  // start of the validity of the chain's certificate that expires first
+	Expires time.Time `json:"expires,omitzero"` // end of that validity
 }
 
 // maxKeyFileBytes is the size above which a key file is not parsed.
@@ -33,18 +33,8 @@ func KeyFileOf(path string) *KeyFile {
 	if !info.Mode().IsRegular() || info.Size() > maxKeyFileBytes {
 		return k
 	}
-	rest, _ := os.ReadFile(path)
-	for {
-		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil {
-			return k
-		}
-		if block.Type != "CERTIFICATE" {
-			continue
-		}
-		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
-			k.Issued, k.Expires = cert.NotBefore, cert.NotAfter
-		}
-		return k
+	if cert := certchain.Read(path); cert != nil {
+		k.Issued, k.Expires = cert.NotBefore, cert.NotAfter
 	}
+	return k
 }

@@ -88,9 +88,22 @@ func TestMasterReportsOverdueAndFailedHooks(t *testing.T) {
 		if r := after(time.Second); r.FailedTotal != 1 || len(r.Failures) != 1 || r.Failures[0].Task != hook.Short() || len(r.Blocked) > 0 {
 			t.Errorf("after the failure: %+v", r)
 		}
+		restart := func() {
+			m.stop()
+			m = q.master(inMemory)
+			q.leads(m)
+		}
+		restart()
+		if r := after(time.Second); len(r.Failures) != 1 {
+			t.Errorf("after a restart: %+v", r)
+		}
 		q.submit(1, `{"shell":"mail","hook_of":"task-0000000099","retry_of":"`+string(hook)+`"}`)
-		if r := after(time.Second); r.FailedTotal != 1 || len(r.Failures) > 0 {
+		if r := after(time.Second); len(r.Failures) > 0 {
 			t.Errorf("after the retry: %+v", r)
+		}
+		restart()
+		if r := after(time.Second); len(r.Failures) > 0 {
+			t.Errorf("after the retry and a restart: %+v", r)
 		}
 	})
 }

@@ -127,6 +127,7 @@ func (c *candidate) serveQueries(l *direct.Listener) (stop func()) {
 		_ = json.NewEncoder(w).Encode(machine.Report{
 			Machine: machine.Here(""), Version: c.m.cfg.Version, Watchers: new(l.Watchers()),
 			Key: machine.KeyFileOf(c.m.cfg.KeyFile), APICertificate: machine.KeyFileOf(c.m.cfg.APICertFile),
+			Certificate: machine.KeyFileOf(c.m.cfg.CertFile), CA: machine.KeyFileOf(c.m.cfg.CAFile),
 		})
 	})
 	all := http.NewServeMux() // transfers have their own request limit, so that they cannot starve the queries

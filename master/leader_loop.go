@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/record/hookhealth"
 	"github.com/mwqueue/mw/internal/record/owners"
 	"github.com/mwqueue/mw/internal/store/outbox"
 	"github.com/mwqueue/mw/internal/store/taskstore"
@@ -57,7 +58,8 @@ type leader struct {
 	backlog    *backlogPublisher
 	health     healthPublisher
 	keyJournal *keyJournal
-	usages     chan []owners.Usage // from offerUsages to saveUsages; capacity 1
+	usages     chan []byte // from offerSuccessorRecords to saveRecord; capacity 1
+	hooks      chan []byte // like usages
 }
 
 // A writeResult is the result of a multi or of a history operation.
@@ -83,7 +85,8 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 		arrays:  make(map[board.Unit]arrayWatch),
 
 		departures: make(departures),
-		usages:     make(chan []owners.Usage, 1),
+		usages:     make(chan []byte, 1),
+		hooks:      make(chan []byte, 1),
 		keyJournal: newKeyJournal(c.s, term, log),
 		health:     healthPublisher{c.s, term, log, make(chan map[string][]byte, 1)},
 	}
@@ -100,7 +103,8 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 	c.wg.Go(func() { watchCounter(term.Context(), c.s, &c.m.counters, log) })
 	c.wg.Go(newCronRunner(c.s, term, log).run)
 	c.wg.Go(l.health.run)
-	c.wg.Go(l.saveUsages)
+	c.wg.Go(func() { l.saveRecord(owners.UsagePath, l.usages) })
+	c.wg.Go(func() { l.saveRecord(hookhealth.Path, l.hooks) })
 	c.wg.Go(l.followWakeups)
 	c.wg.Go(func() { outbox.Send(c.s, term, log) })
 	c.wg.Go(l.keyJournal.run)
@@ -162,7 +166,7 @@ func (l *leader) runRound(writing context.Context) {
 	l.watchManualTasks(writing)
 	l.watchArrays(writing)
 	l.preempt(writing, l.b.Preemptions())
-	l.offerUsages()
+	l.offerSuccessorRecords()
 	if record, ok := l.b.DueBacklog(); ok {
 		l.backlog.offer(record)
 	}
@@ -402,7 +406,7 @@ func (l *leader) takeOver() error {
 	if err != nil {
 		return err
 	}
-	usages, err := l.readUsages(ctx)
+	saved, err := l.readSuccessorRecords(ctx)
 	if err != nil {
 		return err
 	}
@@ -425,7 +429,7 @@ func (l *leader) takeOver() error {
 	l.b.Lead(service, l.term.Record().Knew)
 	l.b.TaskCounterRead(nextTask, tasks.Pzxid)
 	starts(l.b)
-	usages(l.b)
+	saved(l.b)
 	l.b.KeyStartsRead(keyStarts)
 	quarantines(l.b)
 	return nil

@@ -21,6 +21,8 @@ import (
 // counters holds the master's Prometheus counters, across all terms. The zero value is ready to
 // use, and is safe for concurrent use.
 type counters struct {
+	external atomic.Pointer[func(*metrics.Page)] // see Master.IncludeMetrics
+
 	idsLeft atomic.Pointer[uint32] // nil on a standby, and if the server's task counter wraps
 
 	journals, failedSweeps atomic.Int64 // see leader.sweepJournals
@@ -103,12 +105,18 @@ func (l *leader) load() load {
 	return load{l.b.Loads(), workers, drained, l.b.Sick(), l.b.Counts(), l.b.Hooks(), l.b.BlockedOrderKeys().Blocked, l.b.Suspended(), l.b.Backlog(), l.b.SlotsWanted(), l.b.Disconnected()}
 }
 
+// IncludeMetrics sets a function that writes further metrics of this process to [Master.Metrics].
+func (m *Master) IncludeMetrics(write func(*metrics.Page)) { m.counters.external.Store(&write) }
+
 // Metrics returns the handler of GET /metrics. It serves the master's counters in Prometheus format
 // and, while the master leads, the load of the queues.
 func (m *Master) Metrics() http.Handler {
 	return metrics.Handler(func(ctx context.Context, p *metrics.Page) {
 		certexpiry.WriteMetrics(p, m.cfg.KeyFile, m.cfg.CertFile, m.cfg.CAFile, m.cfg.APICertFile)
 		procmetrics.Write(p)
+		if write := m.counters.external.Load(); write != nil {
+			(*write)(p)
+		}
 		term := m.counters.write(p)
 		if term == 0 {
 			return

@@ -188,7 +188,7 @@ func (r reader) rangeAssignment(ctx context.Context, q board.Question) board.Ans
 	a := r.task(ctx, q.Unit.ID())
 	of := array.ParseAssignment(data)
 	a.Assigned, a.Assignment, a.Version, a.Owed = true, of.Assignment, stat.Version, of.Owed
-	a.AssignedAt = stat.Ctime
+	a.AssignedAt, a.UpdatedAt = stat.Ctime, stat.Mtime
 	return a
 }
 

@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/mwqueue/mw/internal/record/usage"
 )
 
 // ControlEdit is the bulk control request that applies an [Edit] to waiting tasks. It is also the
@@ -39,6 +41,9 @@ type Edited struct {
 
 	// Attempts is the number of attempts that had finished when the start time was last edited.
 	Attempts int `json:"attempts,omitempty"`
+
+	// Queues lists the task's earlier queues, each with the number of its last attempt there, as in "2:gpu 3:night".
+	Queues string `json:"queues,omitempty"`
 }
 
 // ChangesStart reports whether the edit sets the start time.
@@ -132,7 +137,10 @@ func (e Edit) Apply(data []byte, created time.Time, attempts int, request ID) ([
 	s := e.Settings(old)
 	s.Edited = &Edited{Request: request, Digest: DigestSpec(data)}
 	if old.Edited != nil {
-		s.Edited.Attempts = old.Edited.Attempts
+		s.Edited.Attempts, s.Edited.Queues = old.Edited.Attempts, old.Edited.Queues
+	}
+	if s.QueueName() != old.QueueName() {
+		s.Edited.Queues = usage.LeaveQueue(s.Edited.Queues, old.QueueName(), attempts)
 	}
 	if e.ChangesStart() {
 		if s, err = s.startingAt(e.At, created); err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/internal/record/backlog"
 	"github.com/mwqueue/mw/internal/record/bulk"
 	"github.com/mwqueue/mw/internal/record/deaths"
+	"github.com/mwqueue/mw/internal/record/hookhealth"
 	"github.com/mwqueue/mw/internal/record/keylimit"
 	"github.com/mwqueue/mw/internal/record/lease"
 	"github.com/mwqueue/mw/internal/record/owners"
@@ -111,6 +112,7 @@ var accessTable = []struct {
 	{keylimit.StartsPath + "/*", Access{Read: RoleViewer}},
 	{owners.Path, Access{Read: RoleViewer, Create: RoleClient, Delete: RoleClient}},
 	{owners.Path + "/*", Access{Read: RoleViewer, Write: RoleClient}},
+	{hookhealth.Path, Access{Read: RoleViewer, Write: RoleMaster}},
 	{owners.UsagePath, Access{Read: RoleViewer, Write: RoleMaster}},
 	{SchedulesPath, Access{Read: RoleViewer, Write: RoleClient, Create: RoleClient, Delete: RoleClient}},
 	{SchedulePath("*"), Access{Read: RoleViewer, Write: RoleClient}},

@@ -103,6 +103,13 @@ func (t *stats) observeEnd(s *task.Spec, r *task.Attempt, status task.Status) {
 	}
 }
 
+// observeElementEnd is like observeEnd for an array element. It omits the states that the master counts.
+func (t *stats) observeElementEnd(s *task.Spec, r *task.Attempt, status task.Status) {
+	if status != task.StatusExpired && status != task.StatusDead && status != task.StatusLost {
+		t.observeEnd(s, r, status)
+	}
+}
+
 // observeSlots updates the slot gauges.
 func (t *stats) observeSlots(s *slots) {
 	t.mu.Lock()

@@ -182,7 +182,7 @@ func (w *Worker) runPreparedElement(next turns.Element, a *attempt) (turns.End, 
 	if r.Outcome == task.OutcomeLost && w.guardDeaths.add(a.id()) >= maxGuardDeaths {
 		status = task.StatusDead
 	}
-	w.stats.observeEnd(&a.spec, &r, status)
+	w.stats.observeElementEnd(&a.spec, &r, status)
 	if r.Outcome != task.OutcomeDone { // saves formatting the ID of every element
 		w.failures.observe(a.displayID(), a.ordinal(), &a.spec, &r, status)
 	}

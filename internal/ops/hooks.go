@@ -11,7 +11,7 @@ import (
 )
 
 // addHookWarnings reports hooks that failed or do not start. The newest tasks supplement the
-// master's report, which omits the failures from before the master started.
+// master's report, which omits hooks that failed while no master was running.
 func (s *Summary) addHookWarnings(r hookhealth.Report, newest []Task) {
 	for _, t := range newest {
 		if t.Spec.HookOf != "" && t.Group == GroupFailed {

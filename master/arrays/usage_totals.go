@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/record/usage"
+	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
 
@@ -33,10 +34,17 @@ func parseUsageTotals(data []byte) (t usageTotals) {
 	return t
 }
 
+// ChargeAs makes later usage count with the queue and resources of an edited spec.
+func (a *Array) ChargeAs(edited *task.Spec) { a.spec.Queue, a.spec.Needs = edited.Queue, edited.Needs }
+
 // charge adds a period in which n elements ran. The cpus parameter overrides the spec unless it is 0.
 func (a *Array) charge(start, end time.Time, n, cpus int) {
 	each := a.spec.Allocation()
-	rows := usage.Sum(a.totals.Usage, usage.Spread(start, end, float64(n*cmp.Or(cpus, each.CPUs)), float64(n)*float64(each.MilliGPUs)/1000))
+	rows := usage.Spread(start, end, float64(n*cmp.Or(cpus, each.CPUs)), float64(n)*float64(each.MilliGPUs)/1000)
+	for i := range rows {
+		rows[i].Queue = a.spec.QueueName() // An edit may move the array.
+	}
+	rows = usage.Sum(a.totals.Usage, rows)
 	a.totals.Usage = rows[max(0, len(rows)-usage.KeepDays):]
 }
 
@@ -47,7 +55,7 @@ func (a *Array) chargeReport(p Part) {
 	}
 }
 
-// chargeLoss adds the time for which a dead worker has held a range without reporting any element.
+// chargeLoss adds the time for which a dead worker has held a range since its last report.
 func (a *Array) chargeLoss(l Loss) {
 	id := [2]int64{int64(l.Unit.First), l.From.UnixMilli()}
 	isCheap := len(a.spec.Demand().Needs) == 0 && l.Until.Sub(l.From) < minChargedLoss

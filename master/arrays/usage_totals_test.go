@@ -25,8 +25,21 @@ func TestUsageIsCountedOnceAcrossFailovers(t *testing.T) {
 		a.Write(now)
 		found.Parts, found.Counts = nil, a.encodeCounts()
 	}
-	want := []usage.Row{{Key: usage.Key{Day: "2027-01-31"}, CPU: 7200, GPU: 3600}, {Key: usage.Key{Day: "2027-02-01"}, CPU: 14400, GPU: 7200}}
+	want := []usage.Row{{Key: usage.Key{Day: "2027-01-31", Queue: "default"}, CPU: 7200, GPU: 3600}, {Key: usage.Key{Day: "2027-02-01", Queue: "default"}, CPU: 14400, GPU: 7200}}
 	if got := usage.Parse(found.Counts); !slices.Equal(got, want) {
 		t.Errorf("usage = %v, want %v", got, want)
+	}
+}
+
+func TestPartlyReportedRangeIsChargedFromItsLastReport(t *testing.T) {
+	now, lost := time.Date(2027, 2, 1, 12, 0, 0, 0, time.UTC), array.Range{First: 0, Last: 3}
+	a, err := New(task.Spec{Array: &task.Array{Count: 4}}, Found{Owed: []array.Range{lost}, ResultsLast: -1}, now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	a.ChargeAs(&task.Spec{Queue: "b", Needs: task.Amounts{task.CPUs: 2}})
+	a.Died(Loss{Unit: lost, Owed: array.Owed{Next: 2}, From: now.Add(-3 * time.Hour), Updated: now.Add(-time.Hour), Until: now, MaxLost: 3})
+	if got := usage.Parse(a.encodeCounts()); len(got) != 1 || got[0].CPU != 7200 || got[0].Queue != "b" {
+		t.Errorf("usage = %v, want two CPU hours in queue b", got)
 	}
 }

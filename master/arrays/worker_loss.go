@@ -32,6 +32,7 @@ type Loss struct {
 	MaxLost   int  // how many workers may die with an element before it is declared dead
 
 	From, Until time.Time // when the worker held the range; From is zero if unknown
+	Updated     time.Time // when the assignment was last written, as every report does
 	Slots       int       // of the worker; 0 if unknown
 }
 
@@ -44,7 +45,10 @@ func (a *Array) Died(l Loss) {
 	a.isFresh = false
 	unit := array.Unit{Range: l.Unit}
 	d := &death{left: l.Owed.Left(unit), owed: l.Owed.Unreported(unit), since: a.Saves()}
-	if a.dead[l.Unit] = d; d.left == l.Unit {
+	if a.dead[l.Unit] = d; !slices.Equal(d.owed, []array.Range{l.Unit}) {
+		l.From = l.Updated // The reports cover the earlier time.
+	}
+	if d.left.Len() > 0 {
 		a.chargeLoss(l)
 	}
 	if d.begun = d.left.Last + 1; a.spec.AtMostOnce || l.Owed.Begun > 0 {

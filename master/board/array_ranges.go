@@ -143,6 +143,7 @@ func (b *Board) rangeRead(q Question, r *record, a Answer, isLatest bool) {
 		r.deaths = uint16(min(a.Assignment.Lost, b.unrunnable.maxLost))
 		if _, has := w.assigned[q.Unit]; has && !w.alive {
 			l := lostUnit{assignmentKey: assignmentKey{q.Unit, q.Worker}, assignment: a.Assignment, owed: a.Owed, version: a.Version, assignedAt: a.AssignedAt}
+			l.updatedAt = a.UpdatedAt
 			b.recovery.addLost(l)
 		}
 	}
@@ -158,7 +159,7 @@ func (p *planner) recoverRange(l lostUnit, w *worker) bool {
 	blameless := w.leaving || w.massFailure && l.assignment.Lost < task.SuspectLost
 	a.Died(arrays.Loss{
 		Unit: l.unit.Elements(), Assignment: l.assignment, Owed: l.owed, Blameless: blameless, MaxLost: p.b.unrunnable.maxLost,
-		From: l.assignedAt, Until: p.b.clock.serviceNow(), Slots: w.reg.Slots,
+		From: l.assignedAt, Updated: l.updatedAt, Until: p.b.clock.serviceNow(), Slots: w.reg.Slots,
 	})
 	if !a.IsSettled(l.unit.Elements()) {
 		return false

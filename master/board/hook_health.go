@@ -11,12 +11,53 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
+// hookFailures tracks the hooks that have failed.
+type hookFailures struct {
+	hookhealth.Report
+	isUnsaved bool
+	retried   []string // the newest hooks that were retried before this master read the saved failures
+}
+
+// HookFailuresRead adds the failures that an earlier term has saved.
+func (b *Board) HookFailuresRead(saved []hookhealth.Failure) {
+	for _, f := range saved {
+		if !slices.Contains(b.hooks.retried, f.Task) {
+			b.hooks.AddFailure(f)
+		}
+	}
+	b.hooks.isUnsaved, b.hooks.retried = !slices.Equal(saved, b.hooks.Failures), nil
+}
+
+// DueHookFailures returns the failures if they have changed since the last call.
+func (b *Board) DueHookFailures() (list []hookhealth.Failure, changed bool) {
+	if !b.hooks.isUnsaved {
+		return nil, false
+	}
+	b.hooks.isUnsaved = false
+	return append([]hookhealth.Failure{}, b.hooks.Failures...), true
+}
+
+func (h *hookFailures) forget(matches func(hookhealth.Failure) bool) {
+	before := len(h.Failures)
+	h.Failures = slices.DeleteFunc(h.Failures, matches)
+	h.isUnsaved = h.isUnsaved || len(h.Failures) < before
+}
+
+// hookRetried stops reporting the failure of a hook that has a retry.
+func (b *Board) hookRetried(id task.ID) {
+	b.forgetHookFailure(id)
+	if h := &b.hooks; !b.leading {
+		h.retried = append(h.retried[max(0, len(h.retried)+1-hookhealth.MaxFailures):], id.Short())
+	}
+}
+
 // hookEnded records the final status of a hook.
 func (b *Board) hookEnded(u Unit, s task.Status, at time.Time) {
 	if !s.IsFailure() {
 		return
 	}
 	b.hooks.AddFailure(hookhealth.Failure{Task: u.ID().Short(), State: string(s), Ended: at.UTC()})
+	b.hooks.isUnsaved = true
 	if b.leading {
 		b.hooks.FailedTotal++
 	}
@@ -24,7 +65,7 @@ func (b *Board) hookEnded(u Unit, s task.Status, at time.Time) {
 
 // hooksRemoved forgets the failures of the hooks that a removal request has deleted.
 func (b *Board) hooksRemoved(tasks bulk.Set) {
-	b.hooks.Failures = slices.DeleteFunc(b.hooks.Failures, func(f hookhealth.Failure) bool {
+	b.hooks.forget(func(f hookhealth.Failure) bool {
 		n, err := strconv.ParseUint(f.Task, 10, 32)
 		if err != nil || !tasks.Has(uint32(n)) {
 			return false
@@ -36,7 +77,7 @@ func (b *Board) hooksRemoved(tasks bulk.Set) {
 
 // forgetHookFailure stops reporting the failure of a hook.
 func (b *Board) forgetHookFailure(id task.ID) {
-	b.hooks.Failures = slices.DeleteFunc(b.hooks.Failures, func(f hookhealth.Failure) bool { return f.Task == id.Short() })
+	b.hooks.forget(func(f hookhealth.Failure) bool { return f.Task == id.Short() })
 }
 
 // Hooks returns the hooks that failed or do not start. It visits every class, but no tasks.

@@ -71,6 +71,7 @@ type Answer struct {
 	Assigned   bool            // the question's worker has an assignment for the unit
 	Assignment task.Assignment // the assignment's data
 	AssignedAt time.Time       // when the assignment was created, on ZooKeeper's clock
+	UpdatedAt  time.Time       // when the assignment of a range was last written
 	Version    int32           // the assignment's znode version
 	Cancelled  bool            // the worker has been ordered to stop the unit
 	Owed       array.Owed      // for a range, the elements that the worker has not reported

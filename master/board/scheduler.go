@@ -3,7 +3,6 @@ package board
 import (
 	"time"
 
-	"github.com/mwqueue/mw/internal/record/hookhealth"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -42,7 +41,7 @@ type Board struct {
 	throughput throughput
 	waiting    waitingLimits
 	specs      specCache
-	hooks      hookhealth.Report // only the failures; see [Board.Hooks]
+	hooks      hookFailures // only the failures; see [Board.Hooks]
 
 	reservations reservationTable
 	starvation   starvationScan

@@ -144,6 +144,9 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 	declinedBy := a.DeclinedBy
 	if active := b.arrays.byTask[u.Task]; active != nil {
 		declinedBy = active.failures.excludedWorkers(b.clock.now)
+		if active.Array != nil && a.Spec.Edited != nil {
+			active.ChargeAs(&a.Spec)
+		}
 	}
 	id, ok := b.classes.intern(u.Task, b.deps.specFor(u, a.Spec), declinedBy...)
 	if !ok {
@@ -161,7 +164,7 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 		}
 	}
 	if a.Spec.HookOf != "" && a.Spec.RetryOf != "" {
-		b.forgetHookFailure(a.Spec.RetryOf)
+		b.hookRetried(a.Spec.RetryOf)
 	}
 	if a.Spec.Parent != "" {
 		b.workers.noteParent(a.Spec.Parent)

@@ -22,6 +22,7 @@ type lostUnit struct {
 	assignmentKey
 	assignment task.Assignment
 	assignedAt time.Time
+	updatedAt  time.Time // see Answer.UpdatedAt
 	allocation *task.Allocation
 	version    int32      // the assignment's znode version
 	charged    int        // earlier attempts that count against the task's retries

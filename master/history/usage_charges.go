@@ -28,7 +28,7 @@ func (f *finished) addCharge(child string, rows []usage.Row) {
 // readCharges sets the task's charges and earlier attempts. A task with one attempt needs no request.
 func (h *History) readCharges(ctx context.Context, f *finished, spec *task.Spec) error {
 	if f.record.Attempts > 0 {
-		f.addCharge(task.AttemptName(f.record.Attempts), ledger.OfAttempt(spec, &f.record.Last))
+		f.addCharge(task.AttemptName(f.record.Attempts), ledger.OfAttempt(spec, f.record.Attempts, &f.record.Last))
 	}
 	if f.isArray && slices.Contains(f.children, array.CountsName) {
 		data, _, err := h.get(ctx, array.CountsPath(f.record.ID))
@@ -53,7 +53,7 @@ func (h *History) readCharges(ctx context.Context, f *finished, spec *task.Spec)
 			}
 			a := task.ParseAttempt(got.Bytes)
 			a.Stdout, a.Stderr, a.Result = nil, nil, nil
-			f.addCharge(task.AttemptName(batch[i]), ledger.OfAttempt(spec, &a))
+			f.addCharge(task.AttemptName(batch[i]), ledger.OfAttempt(spec, batch[i], &a))
 			f.record.Earlier = append(f.record.Earlier, a)
 		}
 	}

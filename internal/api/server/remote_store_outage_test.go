@@ -1,13 +1,17 @@
 package server
 
 import (
+	"context"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/metrics"
 )
 
 // Neither a job that waits for its input nor a report that waits for its upload blocks a worker's only slot.
@@ -17,7 +21,8 @@ func TestLongRemoteWorkerDuringStoreOutage(t *testing.T) {
 	f := newFixtureWithStore(t, store)
 	cfg := Config{SpoolDir: t.TempDir()}
 	var stop func()
-	_, f.url, stop = f.serve(cfg)
+	var first *Server
+	first, f.url, stop = f.serve(cfg)
 	w := f.register(`{"name":"r","handlers":["remote"],"ttl":"1h","offers":{"license":1}}`)
 	text := "start" + strings.Repeat("x", 70_000)
 	result, output := `"outcome":"done","result":"`+text+`"`, `"outcome":"done","stdout":"`+text+`"`
@@ -57,6 +62,12 @@ func TestLongRemoteWorkerDuringStoreOutage(t *testing.T) {
 	}
 	w.report(cancelled, result)
 	f.expect(200, `"state":"cancelled"`, "alice", "GET /v1/tasks/"+cancelled.Task.Short(), "")
+
+	page := httptest.NewRecorder()
+	metrics.Handler(func(_ context.Context, p *metrics.Page) { first.WriteMetrics(p) }).ServeHTTP(page, httptest.NewRequest("GET", "/", nil))
+	if !regexp.MustCompile(`mw_master_spool_blobs [1-9]`).Match(page.Body.Bytes()) {
+		t.Errorf("the metrics lack the spooled blobs:\n%s", page.Body)
+	}
 
 	// The spool survives its master. A master without a spool leaves the output with the worker.
 	stop()

@@ -31,6 +31,7 @@ import (
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/store/receipts"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/metrics"
 	"github.com/mwqueue/mw/submit"
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/singleflight"
@@ -164,6 +165,9 @@ func (s *Server) Close() error {
 	s.remoteWorkers.Close()
 	return errors.Join(s.queue.Close(), s.sessions.Close())
 }
+
+// WriteMetrics writes the metrics that the API adds to those of its master.
+func (s *Server) WriteMetrics(p *metrics.Page) { s.remoteWorkers.WriteMetrics(p) }
 
 // shutdownGrace is how long interrupted requests get to send their errors.
 const shutdownGrace = 2 * time.Second

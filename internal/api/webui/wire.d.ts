@@ -1818,6 +1818,7 @@ export interface TaskEdit {
 export interface TaskEdited {
   "attempts"?: number;
   "digest"?: string;
+  "queues"?: string;
   "request"?: string;
 }
 

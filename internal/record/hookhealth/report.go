@@ -11,6 +11,9 @@ import (
 )
 
 const (
+	// Path is the znode in which the master saves a JSON list of [Failure] for its successor.
+	Path = "/failed-hooks"
+
 	// Remember is how long a failed hook is reported, unless it is retried.
 	Remember = 24 * time.Hour
 

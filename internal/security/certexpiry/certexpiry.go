@@ -4,16 +4,14 @@
 package certexpiry
 
 import (
-	"bytes"
 	"context"
 	"crypto/x509"
-	"encoding/pem"
-	"os"
 	"slices"
 	"time"
 
 	"github.com/rs/zerolog"
 
+	"github.com/mwqueue/mw/internal/sys/certchain"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/metrics"
 )
@@ -41,7 +39,7 @@ func Watch(ctx context.Context, log zerolog.Logger, paths ...string) {
 	for paths = distinct(paths); len(paths) > 0; {
 		now := time.Now()
 		for _, path := range paths {
-			c := read(path)
+			c := certchain.Read(path)
 			if c == nil || !Due(c.NotBefore, c.NotAfter, now) {
 				continue
 			}
@@ -68,7 +66,7 @@ func WriteMetrics(p *metrics.Page, paths ...string) {
 	var found []string
 	var certs []*x509.Certificate
 	for _, path := range distinct(paths) {
-		if c := read(path); c != nil {
+		if c := certchain.Read(path); c != nil {
 			found, certs = append(found, path), append(certs, c)
 		}
 	}
@@ -87,42 +85,4 @@ func WriteMetrics(p *metrics.Page, paths ...string) {
 
 func distinct(paths []string) []string {
 	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(paths))), func(p string) bool { return p == "" })
-}
-
-// read returns the certificate whose expiry makes a PEM file unusable, or nil.
-func read(path string) *x509.Certificate {
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() { // reading a pipe would block
-		return nil
-	}
-	text, _ := os.ReadFile(path)
-	var certs []*x509.Certificate
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if c, err := x509.ParseCertificate(block.Bytes); block.Type == "CERTIFICATE" && err == nil {
-			certs = append(certs, c)
-		}
-	}
-	if len(certs) == 0 {
-		return nil
-	}
-	return limiting(certs)
-}
-
-// limiting returns the certificate of a chain that expires first. For a bundle of CAs, it returns the CA that expires
-// last, because bundles keep CAs that were replaced.
-func limiting(certs []*x509.Certificate) *x509.Certificate {
-	byExpiry := func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }
-	if certs[0].IsCA {
-		return slices.MaxFunc(certs, byExpiry)
-	}
-	chain := []*x509.Certificate{certs[0]}
-	for len(chain) < len(certs) {
-		issuers := slices.DeleteFunc(slices.Clone(certs[1:]), func(c *x509.Certificate) bool {
-			return !bytes.Equal(c.RawSubject, chain[len(chain)-1].RawIssuer)
-		})
-		if len(issuers) == 0 {
-			break
-		}
-		chain = append(chain, slices.MaxFunc(issuers, byExpiry))
-	}
-	return slices.MinFunc(chain, byExpiry)
 }

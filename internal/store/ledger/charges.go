@@ -5,6 +5,7 @@
 package ledger
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/mwqueue/mw/internal/record/usage"
@@ -15,7 +16,7 @@ import (
 const maxName = 64
 
 // OfAttempt returns the usage of a finished attempt. The attempts of arrays and workflows have none.
-func OfAttempt(spec *task.Spec, a *task.Attempt) []usage.Row {
+func OfAttempt(spec *task.Spec, number int, a *task.Attempt) []usage.Row {
 	if a.Worker == "" || a.Started.IsZero() {
 		return nil
 	}
@@ -25,7 +26,13 @@ func OfAttempt(spec *task.Spec, a *task.Attempt) []usage.Row {
 			occupied.CPUs = a.Allocation.CPUs
 		}
 	}
-	return chargeTo(spec, usage.Spread(a.Started, a.Ended, float64(occupied.CPUs), float64(occupied.MilliGPUs)/1000))
+	rows := usage.Spread(a.Started, a.Ended, float64(occupied.CPUs), float64(occupied.MilliGPUs)/1000)
+	if spec.Edited != nil {
+		for i := range rows {
+			rows[i].Queue = usage.EarlierQueue(spec.Edited.Queues, number)
+		}
+	}
+	return chargeTo(spec, rows)
 }
 
 // OfArray returns the usage of an array's elements, given the data of its counts znode.
@@ -35,7 +42,7 @@ func chargeTo(spec *task.Spec, rows []usage.Row) []usage.Row {
 	short := func(name string) string { return strings.ToValidUTF8(name[:min(len(name), maxName)], "") }
 	for i := range rows {
 		r := &rows[i]
-		r.Owner, r.Account, r.Queue = short(spec.Owner), short(spec.Env[usage.AccountVariable]), short(spec.QueueName())
+		r.Owner, r.Account, r.Queue = short(spec.Owner), short(spec.Env[usage.AccountVariable]), short(cmp.Or(r.Queue, spec.QueueName()))
 	}
 	return rows
 }

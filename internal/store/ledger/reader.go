@@ -88,7 +88,7 @@ func readLive(ctx context.Context, s *coordinator.Session) (map[task.ID][]usage.
 		}
 		for _, t := range tasks {
 			for _, a := range t.Attempts {
-				live[t.ID] = append(live[t.ID], OfAttempt(&t.Spec, &a.Attempt)...)
+				live[t.ID] = append(live[t.ID], OfAttempt(&t.Spec, a.Number, &a.Attempt)...)
 			}
 			if t.Counts != nil {
 				data, _, err := s.Get(ctx, array.CountsPath(t.ID))

@@ -1821,6 +1821,7 @@ TaskEdit = TypedDict("TaskEdit", {
 TaskEdited = TypedDict("TaskEdited", {
     "attempts": NotRequired['int'],
     "digest": NotRequired['str'],
+    "queues": NotRequired['str'],
     "request": NotRequired['str'],
 })
 

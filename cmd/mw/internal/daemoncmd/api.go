@@ -22,6 +22,7 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/api/server"
 	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/certs"
 	"github.com/rs/zerolog"
@@ -45,7 +46,8 @@ func apiFlags() []cli.Flag {
 }
 
 // serveAPI starts the HTTP API and returns its URL, which is empty if the API is disabled.
-func serveAPI(c *cli.Context, servers coordinator.Config, dataDir string, log zerolog.Logger) (url string, stop func(), err error) {
+// The master, unless it is nil, serves the metrics of the API.
+func serveAPI(c *cli.Context, m *master.Master, servers coordinator.Config, dataDir string, log zerolog.Logger) (url string, stop func(), err error) {
 	addr := c.String("api-listen")
 	if addr == "none" {
 		return "", func() {}, nil
@@ -76,6 +78,9 @@ func serveAPI(c *cli.Context, servers coordinator.Config, dataDir string, log ze
 	s, err := server.New(cfg)
 	if err != nil {
 		return "", nil, errors.Join(err, cfg.Listener.Close())
+	}
+	if m != nil {
+		m.IncludeMetrics(s.WriteMetrics)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	stopped := make(chan struct{})
@@ -150,7 +155,7 @@ func apiTLS(c *cli.Context, host string, log zerolog.Logger) (*tls.Config, error
 // serveDevAPI starts the HTTP API of "mw dev" with an administrator token, and stores that token
 // for the local user until the API stops.
 func serveDevAPI(ctx context.Context, c *cli.Context, servers coordinator.Config, dataDir string, log zerolog.Logger) (login connect.Login, stop func(), err error) {
-	url, stopAPI, err := serveAPI(c, servers, dataDir, log)
+	url, stopAPI, err := serveAPI(c, nil, servers, dataDir, log)
 	if url == "" {
 		return login, stopAPI, err
 	}

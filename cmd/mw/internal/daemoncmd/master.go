@@ -76,7 +76,7 @@ Examples:
 				return err
 			}
 			defer stopMetrics()
-			url, stopAPI, err := serveAPI(c, cfg.Coordinator, cmdline.StateDir(), cfg.Log)
+			url, stopAPI, err := serveAPI(c, m, cfg.Coordinator, cmdline.StateDir(), cfg.Log)
 			if err != nil {
 				return err
 			}

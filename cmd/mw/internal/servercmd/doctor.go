@@ -125,6 +125,7 @@ func hasReadQueue(r doctor.Report) bool {
 func doctorConfig(ctx context.Context, c *cli.Context) (doctor.Config, error) {
 	key, isAccess := connect.KeyFile(c)
 	cfg := doctor.Config{Keys: slices.Compact(slices.Sorted(slices.Values(append(keyPlaces(), key)))), Access: isAccess}
+	cfg.CertFile, cfg.CAFile = cmdline.Global(c, "tls-cert"), cmdline.Global(c, "tls-ca")
 	at, err := connect.Config(c, zerolog.Nop())
 	if _, _, fileErr := connect.AccessFile(c); fileErr != nil || errors.Is(err, access.ErrExpired) {
 		cfg.AccessErr = err

@@ -184,6 +184,18 @@ func (e *queueEditor) MarkRestored(c *storedCluster) (hasStore bool) {
 	return hasStore
 }
 
+// Tokens returns the names of a cluster's API tokens, in order.
+func (e *queueEditor) Tokens(c *storedCluster) (names []string) {
+	dir := c.root + task.TokensPath + "/"
+	for r := range e.original.Records() {
+		if name, ok := strings.CutPrefix(r.Path, dir); ok {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // Tree returns the edited tree. It returns the original tree if nothing was changed.
 func (e *queueEditor) Tree() (*tree.Tree, error) {
 	if len(e.changed) == 0 {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/mwqueue/mw/zkserver/tree"
 	"github.com/urfave/cli/v2"
@@ -47,6 +48,10 @@ func editQueues(t *tree.Tree, zxid int64, skip int, pause bool) (*tree.Tree, str
 		}
 		if e.MarkRestored(c) {
 			fmt.Fprintf(&report, "%s: no blobs are deleted until you run \"mw store adopt\"; do not run it in a drill\n", c.Tasks)
+		}
+		if names := e.Tokens(c); len(names) > 0 {
+			fmt.Fprintf(&report, "%s: warning: later revocations are lost; repeat any \"mw token revoke\" of these tokens: %s\n",
+				c.root+task.TokensPath, strings.Join(names, ", "))
 		}
 		if !pause {
 			continue

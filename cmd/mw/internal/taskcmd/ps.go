@@ -127,7 +127,7 @@ func truncationNotice(q submit.Query, l ops.TaskList) string {
 	case len(l.Tasks) >= q.Limit:
 		return fmt.Sprintf("%d listed: the newest matches; use -n to list more", len(l.Tasks))
 	}
-	return fmt.Sprintf("%d listed: all matches among the newest %d of %d tasks; older tasks were not searched", len(l.Tasks), l.Read, l.Total)
+	return fmt.Sprintf("%d listed: all matches among the newest %d of %d tasks; older tasks were not searched (-o id or -o json without -n searches all)", len(l.Tasks), l.Read, l.Total)
 }
 
 func taskListing(tasks []ops.Task, env bool) cmdline.Listing[ops.Task] {

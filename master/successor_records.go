@@ -1,0 +1,81 @@
+package master
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/record/hookhealth"
+	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/master/board"
+)
+
+// readSuccessorRecords reads the owners' usage and the failed hooks that an earlier term saved.
+func (l *leader) readSuccessorRecords(ctx context.Context) (update, error) {
+	records := l.s.GetEach(ctx, []string{owners.UsagePath, hookhealth.Path})
+	for _, got := range records {
+		if err := got.Err; err != nil && !errors.Is(err, coordinator.ErrNoNode) && !errors.Is(err, coordinator.ErrNoAuth) {
+			return nil, err
+		}
+	}
+	usages, hooks := records[0], records[1]
+	var failures []hookhealth.Failure
+	_ = json.Unmarshal(hooks.Bytes, &failures) // malformed data has no entries
+	return func(b *board.Board) {
+		b.UsagesRead(owners.ParseUsages(usages.Bytes), usages.Stat.Mtime)
+		b.HookFailuresRead(failures)
+	}, nil
+}
+
+// offerSuccessorRecords passes the records that are due to saveRecord. It does not block.
+func (l *leader) offerSuccessorRecords() {
+	offer := func(to chan []byte, data []byte) {
+		select {
+		case <-to:
+		default:
+		}
+		to <- data
+	}
+	if list, ok := l.b.DueUsages(); ok {
+		offer(l.usages, owners.EncodeUsages(list))
+	}
+	if list, ok := l.b.DueHookFailures(); ok {
+		data, _ := json.Marshal(list) // strings and valid times always encode
+		offer(l.hooks, data)
+	}
+}
+
+// recordInterval is the minimum time between two writes of a record.
+const recordInterval = time.Second
+
+// saveRecord writes the offered data to a znode until the term ends.
+func (l *leader) saveRecord(path string, offered <-chan []byte) {
+	ctx := l.term.Context()
+	for {
+		select {
+		case data := <-offered:
+			if err := l.writeRecord(ctx, path, data); err != nil && ctx.Err() == nil {
+				l.log.Warn().Str("path", path).Err(err).Msg("cannot save a record for the next master")
+			}
+			_ = ctxtime.Sleep(ctx, recordInterval)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (l *leader) writeRecord(ctx context.Context, path string, data []byte) error {
+	var pause coordinator.Backoff
+	for {
+		err := l.term.Write(ctx, coordinator.SetOp(path, data, coordinator.AnyVersion))
+		if errors.Is(err, coordinator.ErrNoNode) {
+			err = l.term.Write(ctx, createOp(path, data))
+		}
+		if err == nil || isDefinite(err) || pause.Wait(ctx) != nil {
+			return err
+		}
+	}
+}
