@@ -13,6 +13,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
+	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/record/secret"
 	"github.com/mwqueue/mw/submit"
@@ -139,19 +140,7 @@ func readSecretValue(c *cli.Context, name string) ([]byte, error) {
 		fmt.Fprintf(os.Stderr, "Value of %s: ", name)
 		read = func() ([]byte, error) { return readHiddenLine(in) }
 	}
-	var data []byte
-	done := make(chan error, 1)
-	go func() {
-		var err error
-		data, err = read()
-		done <- err
-	}()
-	select {
-	case err := <-done:
-		return data, err
-	case <-c.Context.Done():
-		return nil, c.Context.Err()
-	}
+	return interrupt.Await(c.Context, read)
 }
 
 // readHiddenLine reads a line from a terminal in raw mode. Unlike term.ReadPassword, it does not

@@ -12,6 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/worker"
 )
 
@@ -26,12 +27,7 @@ const (
 
 // serveReloads reloads the worker at each signal, until ctx is done.
 func serveReloads(ctx context.Context, signals <-chan os.Signal, w *worker.Worker, cfg worker.Config) {
-	for {
-		select {
-		case <-signals:
-		case <-ctx.Done():
-			return
-		}
+	for interrupt.Wait(ctx, signals) != nil {
 		if err := checkProgram(ctx, cfg.Guard[0]); err != nil {
 			cfg.Log.Error().Err(err).Msg("cannot reload; the worker continues with its old program")
 		} else {

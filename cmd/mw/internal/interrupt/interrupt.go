@@ -124,6 +124,24 @@ func Wait(ctx context.Context, signals <-chan os.Signal) os.Signal {
 	}
 }
 
+// Await calls a function that can block indefinitely, such as a read from stdin. If ctx is done first,
+// Await returns the cause, and the function keeps running until it finishes or the process exits.
+func Await[T any](ctx context.Context, read func() (T, error)) (T, error) {
+	var value, zero T
+	var err error
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		value, err = read()
+	}()
+	select {
+	case <-done:
+		return value, err
+	case <-ctx.Done():
+		return zero, context.Cause(ctx)
+	}
+}
+
 // Sleep waits for d and reports whether ctx is still active.
 func Sleep(ctx context.Context, d time.Duration) bool { return ctxtime.Sleep(ctx, d) == nil }
 

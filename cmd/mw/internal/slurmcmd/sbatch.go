@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
+	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/security/caller"
@@ -113,18 +114,7 @@ func readScript(ctx context.Context, in jobscript.Invocation) (s jobscript.Scrip
 		}
 		defer file.Close()
 	}
-	var text []byte
-	read := make(chan error, 1)
-	go func() { // Runs until the input ends or the process exits.
-		var err error
-		text, err = io.ReadAll(io.LimitReader(file, task.MaxStdin+1))
-		read <- err
-	}()
-	select {
-	case err = <-read:
-	case <-ctx.Done():
-		return s, context.Cause(ctx)
-	}
+	text, err := interrupt.Await(ctx, func() ([]byte, error) { return io.ReadAll(io.LimitReader(file, task.MaxStdin+1)) })
 	switch {
 	case err != nil:
 		return s, err

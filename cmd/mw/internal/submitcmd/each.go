@@ -2,7 +2,6 @@ package submitcmd
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -111,7 +110,11 @@ func runEach(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	a, blocks, err := pack(c.Context, table)
+	var a task.Array
+	blocks, err := interrupt.Await(c.Context, func() (blocks [][]byte, err error) {
+		a, blocks, err = values.Pack(table)
+		return blocks, err
+	})
 	if errors.Is(err, values.ErrNone) {
 		console.Notef("%v, so there is nothing to run", err)
 		return nil
@@ -385,23 +388,4 @@ func readRows(c *cli.Context, name string, r io.Reader) (*values.Table, error) {
 	console.Notef("warning: the first row of %s (%s) is used as the header and does not run; add --no-header to run it, or --no-header=false to hide this warning",
 		name, console.Abbreviate(strings.Join(t.Columns, ", "), 60))
 	return t, nil
-}
-
-// pack calls [values.Pack], but returns early if ctx is cancelled, because reading from a terminal
-// can block indefinitely.
-func pack(ctx context.Context, t *values.Table) (a task.Array, blocks [][]byte, err error) {
-	packed := make(chan struct{})
-	var read task.Array
-	var data [][]byte
-	var failed error
-	go func() { // Runs until the input ends or the process exits.
-		defer close(packed)
-		read, data, failed = values.Pack(t)
-	}()
-	select {
-	case <-packed:
-		return read, data, failed
-	case <-ctx.Done():
-		return a, nil, cmp.Or(context.Cause(ctx), ctx.Err())
-	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
@@ -296,11 +297,10 @@ func (u *uploader) uploadStdin(ctx context.Context, in *task.Inputs, prefix []by
 			limit, tooLarge = maxPipedStdin, "the limit for a pipe; redirect stdin from a file instead"
 		}
 	}
-	var ref blob.Ref
-	if err := untilCancelled(ctx, func() (err error) {
-		ref, err = blob.Hash(&blob.CountingReader{Context: ctx, Reader: io.LimitReader(content, min(limit, math.MaxInt64-1)+1), Count: bar.Add})
-		return err
-	}); err != nil {
+	ref, err := awaitStdin(ctx, func() (blob.Ref, error) {
+		return blob.Hash(&blob.CountingReader{Context: ctx, Reader: io.LimitReader(content, min(limit, math.MaxInt64-1)+1), Count: bar.Add})
+	})
+	if err != nil {
 		return "", err
 	}
 	if bar.Hide(); ref.Size() > limit {
@@ -334,20 +334,13 @@ func (w *spoolWriter) Write(p []byte) (int, error) {
 	return w.file.Write(p)
 }
 
-// untilCancelled calls a function that reads stdin. It returns early if ctx is cancelled, because
-// the read can block indefinitely.
-func untilCancelled(ctx context.Context, read func() error) error {
-	result := make(chan error, 1)
-	go func() { result <- read() }() // Runs until stdin ends or the process exits.
-	select {
-	case err := <-result:
-		if err != nil && ctx.Err() == nil {
-			return fmt.Errorf("read stdin: %w", err)
-		}
-		return context.Cause(ctx)
-	case <-ctx.Done():
-		return context.Cause(ctx)
+// awaitStdin calls a function that reads stdin. It returns early if ctx is cancelled.
+func awaitStdin[T any](ctx context.Context, read func() (T, error)) (T, error) {
+	value, err := interrupt.Await(ctx, read)
+	if err != nil && ctx.Err() == nil {
+		return value, fmt.Errorf("read stdin: %w", err)
 	}
+	return value, context.Cause(ctx)
 }
 
 var errLongStdin = &cmdline.Failure{

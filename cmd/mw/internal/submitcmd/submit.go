@@ -451,22 +451,7 @@ func readStdinPrefix(ctx context.Context) (task.Stdin, error) {
 	if term.IsTerminal(int(os.Stdin.Fd())) {
 		console.Notef("enter the command's input; press Ctrl-D to finish")
 	}
-	var data []byte
-	read := make(chan error, 1)
-	go func() { // Runs until stdin ends or the process exits.
-		var err error
-		data, err = io.ReadAll(io.LimitReader(os.Stdin, task.MaxStdin+1))
-		read <- err
-	}()
-	select {
-	case err := <-read:
-		if err != nil {
-			return nil, fmt.Errorf("read stdin: %w", err)
-		}
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
-	return data, nil
+	return awaitStdin(ctx, func() ([]byte, error) { return io.ReadAll(io.LimitReader(os.Stdin, task.MaxStdin+1)) })
 }
 
 // hintUnusedStdin prints a hint if stdin is redirected from a file but --stdin was not given. It

@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/security/auth"
@@ -333,22 +334,16 @@ func (s selector) confirm(ctx context.Context, n int, answers io.Reader) error {
 		return nil
 	}
 	fmt.Fprintf(os.Stderr, "mw: %s. %s? [y/N] ", matching, s.prompt)
-	answer := make(chan string, 1)
-	go func() { // Runs until a line is read or the process exits.
-		line, _ := bufio.NewReader(answers).ReadString('\n')
-		answer <- strings.ToLower(strings.TrimSpace(line))
-	}()
-	select {
-	case text := <-answer:
-		if text == "y" || text == "yes" {
-			return nil
-		}
-		console.Notef("aborted; no tasks were changed")
-		return cmdline.Exit(1)
-	case <-ctx.Done():
+	line, _ := interrupt.Await(ctx, func() (string, error) { return bufio.NewReader(answers).ReadString('\n') })
+	if ctx.Err() != nil {
 		fmt.Fprintln(os.Stderr)
 		return context.Cause(ctx)
 	}
+	if answer := strings.ToLower(strings.TrimSpace(line)); answer == "y" || answer == "yes" {
+		return nil
+	}
+	console.Notef("aborted; no tasks were changed")
+	return cmdline.Exit(1)
 }
 
 // forEach calls the do function for each task, oldest first. The ids slice must be sorted newest

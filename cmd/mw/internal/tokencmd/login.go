@@ -15,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/internal/api/client"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
@@ -105,22 +106,11 @@ func readToken(ctx context.Context) (string, error) {
 			return string(token), err
 		}
 	}
-	var token string
-	done := make(chan error, 1)
-	go func() { // Runs until a line arrives or the process exits.
-		var err error
-		token, err = read()
-		done <- err
-	}()
-	select {
-	case <-ctx.Done():
-		return "", context.Cause(ctx)
-	case err := <-done:
-		if errors.Is(err, io.EOF) {
-			err = nil
-		}
-		return strings.TrimSpace(strings.TrimPrefix(token, "\ufeff")), err
+	token, err := interrupt.Await(ctx, read)
+	if errors.Is(err, io.EOF) {
+		err = nil
 	}
+	return strings.TrimSpace(strings.TrimPrefix(token, "\ufeff")), err
 }
 
 // LogoutCommand returns the "mw logout" command.
