@@ -67,7 +67,7 @@ func SetUpCommand(c *cli.Command, prefix string) {
 	for i, f := range c.Flags {
 		bindEnvVar(f, prefix+"_"+EnvName(flagNames(f)[0]))
 		if d, ok := f.(*cli.DurationFlag); ok {
-			c.Flags[i] = DurationFlag{d, c.Name == "each" && (d.Name == "timeout" || d.Name == "delay")}
+			c.Flags[i] = DurationFlag{d}
 		}
 	}
 	c.Flags = CacheFlagNames(splitLists(c.Flags))

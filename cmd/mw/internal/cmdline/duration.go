@@ -4,7 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
@@ -16,16 +15,13 @@ import (
 func ParseDuration(text string) (time.Duration, error) { return units.ParseDuration(text) }
 
 // A DurationFlag is a cli flag whose value is parsed by ParseDuration.
-type DurationFlag struct {
-	*cli.DurationFlag
-	inSeconds bool // a number without a unit means seconds, as in GNU parallel
-}
+type DurationFlag struct{ *cli.DurationFlag }
 
 func (f DurationFlag) String() string { return FlagHelp(f) }
 
 // Apply adds the flag to set and initializes it from its environment variable.
 func (f DurationFlag) Apply(set *flag.FlagSet) error {
-	value := durationValue{f.Value, f.inSeconds}
+	value := durationValue{f.Value}
 	for _, name := range f.EnvVars {
 		text := os.Getenv(name)
 		if text == "" {
@@ -44,17 +40,12 @@ func (f DurationFlag) Apply(set *flag.FlagSet) error {
 }
 
 // durationValue is the flag.Value of a DurationFlag. [cli.Context.Duration] parses its String form.
-type durationValue struct {
-	d         time.Duration
-	inSeconds bool
-}
+type durationValue struct{ d time.Duration }
 
 func (v *durationValue) String() string { return v.d.String() }
+func (v *durationValue) Get() any       { return v.d }
 
 func (v *durationValue) Set(text string) (err error) {
-	if v.inSeconds && strings.Trim(text, "0123456789.") == "" {
-		text += "s"
-	}
 	v.d, err = ParseDuration(text)
 	return err
 }

@@ -107,18 +107,12 @@ func optionValue(c *cli.Context, o option.Option) (any, error) {
 	switch o.Type {
 	case option.Tasks:
 		return c.StringSlice(o.Name), nil
-	case option.Switch:
-		return c.Bool(o.Name), nil
-	case option.Number:
-		return c.Int(o.Name), nil
-	case option.Duration:
-		return c.Duration(o.Name), nil
 	case option.Time:
 		return readTimeFlag(c, o.Name)
 	case option.Pairs:
 		return cmdline.ReadPairs(c, o.Name)
 	}
-	return c.String(o.Name), nil
+	return c.Value(o.Name), nil
 }
 
 // unmetFlag decides about a flag that lacks the flag that it requires.

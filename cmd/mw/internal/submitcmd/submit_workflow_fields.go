@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/internal/policy/option"
@@ -105,15 +106,11 @@ func flagValues(c *cli.Context, format taskfile.Format) (values []taskfile.Value
 			continue
 		}
 		var texts []string
-		switch cmdline.FindFlag(c, f.Name).(type) {
-		case *cli.BoolFlag:
-			texts = []string{fmt.Sprint(c.Bool(f.Name))}
-		case *cli.IntFlag:
-			texts = []string{fmt.Sprint(c.Int(f.Name))}
-		case cmdline.DurationFlag:
-			texts = []string{cmdline.DurationArg(c.Duration(f.Name))}
-		case *cli.StringFlag:
-			texts = []string{c.String(f.Name)}
+		switch value := c.Value(f.Name).(type) {
+		case bool, int, string:
+			texts = []string{fmt.Sprint(value)}
+		case time.Duration:
+			texts = []string{cmdline.DurationArg(value)}
 		default:
 			texts = c.StringSlice(f.Name)
 		}
