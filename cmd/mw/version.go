@@ -56,15 +56,12 @@ func versionCommand() *cli.Command {
 		UsageText:   "mw version [-o json]",
 		Description: "Prints mw's version, the Go version and the platform.",
 		Flags:       []cli.Flag{cmdline.OutputFlag()},
-		Action: func(c *cli.Context) error {
-			if err := cmdline.NoArguments(c); err != nil {
-				return err
-			}
+		Action: cmdline.WithoutArguments(func(c *cli.Context) error {
 			if err := cmdline.CheckOutput(c); err != nil {
 				return err
 			}
 			return printVersion(c)
-		},
+		}),
 	}
 }
 

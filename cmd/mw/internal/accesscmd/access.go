@@ -36,12 +36,7 @@ Examples:
 		Subcommands: []*cli.Command{
 			accessShowCommand(), accessNewCommand(), accessIssueCommand(), accessLsCommand(), accessRenewCommand(), accessRotateCommand(), accessEnforceCommand(),
 		},
-		Action: func(c *cli.Context) error {
-			if err := cmdline.NoArguments(c); err != nil {
-				return err
-			}
-			return showAccess(c)
-		},
+		Action: cmdline.WithoutArguments(showAccess),
 	}
 }
 

@@ -50,10 +50,7 @@ Examples:
 			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "continue even if some masters or workers have no access file"},
 			authorityFlag(),
 		}, cmdline.ServiceFlags()...),
-		Action: func(c *cli.Context) error {
-			if err := cmdline.NoArguments(c); err != nil {
-				return err
-			}
+		Action: cmdline.WithoutArguments(func(c *cli.Context) error {
 			cfg, file, err := serverIdentity(c)
 			if err != nil {
 				return err
@@ -69,7 +66,7 @@ Examples:
 				}
 				return enforceACLs(c, q, file.Identities)
 			})
-		},
+		}),
 	}
 }
 

@@ -50,8 +50,8 @@ func issueAccess(c *cli.Context) error {
 	if err != nil {
 		return cmdline.Usagef(c, "--role is %q, must be server, master, worker, client or viewer", c.String("role"))
 	}
-	if c.Int("days") < 1 {
-		return cmdline.Usagef(c, "--days is %d, must be at least 1", c.Int("days"))
+	if err := cmdline.Positive(c, "days"); err != nil {
+		return err
 	}
 	path, err := authorityPath(c)
 	if err != nil {

@@ -14,7 +14,7 @@ func accessLsCommand() *cli.Command {
 		Name: "ls", Usage: "list the issued access files", UsageText: "mw access ls [flags]",
 		Description: "Lists the files recorded by the authority. See \"mw help access\".",
 		Flags:       []cli.Flag{authorityFlag(), cmdline.OutputFlag()},
-		Action:      listAccess,
+		Action:      cmdline.WithoutArguments(listAccess),
 	}
 }
 
@@ -28,9 +28,6 @@ type issuedJSON struct {
 }
 
 func listAccess(c *cli.Context) error {
-	if err := cmdline.NoArguments(c); err != nil {
-		return err
-	}
 	if err := cmdline.CheckOutput(c); err != nil {
 		return err
 	}

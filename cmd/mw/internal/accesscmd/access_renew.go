@@ -32,10 +32,7 @@ Examples:
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "servers", Usage: "list these `SERVERS` in the new files", DefaultText: "unchanged"},
 		}, renewFlags("renewed")...),
-		Action: func(c *cli.Context) error {
-			if err := cmdline.NoArguments(c); err != nil {
-				return err
-			}
+		Action: cmdline.WithoutArguments(func(c *cli.Context) error {
 			return renewAccess(c, "renewed", func(a *access.Authority) error {
 				if !c.IsSet("servers") {
 					return nil
@@ -47,7 +44,7 @@ Examples:
 				a.Servers = strings.Join(servers, ",") + chroot
 				return nil
 			})
-		},
+		}),
 	}
 }
 
@@ -70,8 +67,8 @@ func renewAccess(c *cli.Context, dir string, change func(*access.Authority) erro
 	if c.IsSet("out") {
 		dir = c.String("out")
 	}
-	if c.IsSet("days") && c.Int("days") < 1 {
-		return cmdline.Usagef(c, "--days is %d, must be at least 1", c.Int("days"))
+	if err := cmdline.Positive(c, "days"); err != nil {
+		return err
 	}
 	made := false
 	err = access.Update(path, func(a *access.Authority) error {

@@ -24,10 +24,7 @@ Examples:
 		Flags: append([]cli.Flag{
 			&cli.BoolFlag{Name: "finish", Usage: "finish the rotation: stop trusting access files that were issued before the rotation"},
 		}, renewFlags("./rotated, or ./finished with --finish")...),
-		Action: func(c *cli.Context) error {
-			if err := cmdline.NoArguments(c); err != nil {
-				return err
-			}
+		Action: cmdline.WithoutArguments(func(c *cli.Context) error {
 			if c.Bool("finish") {
 				return finishRotation(c)
 			}
@@ -52,7 +49,7 @@ Examples:
 			}
 			console.Notef("then: mw access rotate --finish")
 			return nil
-		},
+		}),
 	}
 }
 

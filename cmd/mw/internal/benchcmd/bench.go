@@ -2,6 +2,7 @@
 package benchcmd
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -30,12 +31,9 @@ Examples:
    mw bench queue
    mw bench server --alone`,
 		Subcommands: []*cli.Command{benchQueueCommand(), benchServerCommand(), benchEnsembleCommand(), benchSoakCommand()},
-		Action: func(c *cli.Context) error {
-			if err := cmdline.NoArguments(c); err != nil {
-				return err
-			}
+		Action: cmdline.WithoutArguments(func(c *cli.Context) error {
 			return cmdline.Usagef(c, "choose a benchmark: queue, server, ensemble or soak")
-		},
+		}),
 	}
 }
 
@@ -86,23 +84,15 @@ func benchConfig(c *cli.Context) (bench.Config, error) {
 		Tasks: c.Int("tasks"), Retained: c.Int("retained"),
 		Workers: c.Int("workers"), Slots: c.Int("slots"), Dir: c.String("data"),
 	}
-	if err := cmdline.NoArguments(c); err != nil {
+	if err := cmp.Or(
+		cmdline.NoArguments(c),
+		cmdline.Positive(c, "tasks", "workers", "slots"),
+		cmdline.NotNegative(c, "retained"),
+		cmdline.CheckOutput(c),
+	); err != nil {
 		return cfg, err
 	}
-	for _, name := range []string{"tasks", "workers", "slots"} {
-		if n := c.Int(name); n < 1 {
-			return cfg, cmdline.Usagef(c, "--%s is %d, must be at least 1", name, n)
-		}
-	}
-	switch {
-	case cfg.Retained < 0:
-		return cfg, cmdline.Usagef(c, "--retained is %d, must not be negative", cfg.Retained)
-	case cfg.Retained == 0:
-		cfg.Retained = -1
-	}
-	if err := cmdline.CheckOutput(c); err != nil {
-		return cfg, err
-	}
+	cfg.Retained = cmp.Or(cfg.Retained, -1) // 0 would select the default
 	var err error
 	if cfg.Log, err = cmdline.NewLogger(c, zerolog.ErrorLevel); err != nil {
 		return cfg, err

@@ -109,21 +109,20 @@ func peerFlags(rows []string, own ...cli.Flag) []cli.Flag {
 // flags whose values must be positive.
 func peerConfig(c *cli.Context, rows []string, counts ...string) (zkbench.Config, error) {
 	cfg := zkbench.Config{Rounds: c.Int("rounds"), Tries: c.Int("tries"), Time: c.Duration("time"), Alone: c.Bool("alone"), Dir: c.String("data")}
-	if err := cmdline.NoArguments(c); err != nil {
+	if err := cmp.Or(
+		cmdline.NoArguments(c),
+		cmdline.Positive(c, "rounds", "tries"),
+		cmdline.Positive(c, counts...),
+	); err != nil {
 		return cfg, err
-	}
-	for _, name := range append([]string{"rounds", "tries"}, counts...) {
-		if n := c.Int(name); n < 1 {
-			return cfg, cmdline.Usagef(c, "--%s is %d, must be at least 1", name, n)
-		}
 	}
 	if cfg.Time < 10*time.Millisecond {
 		return cfg, cmdline.Usagef(c, "--time is %v, must be at least 10ms", cfg.Time)
 	}
-	if cfg.WarmUp = c.Duration("warm-up"); cfg.WarmUp < 0 {
-		return cfg, cmdline.Usagef(c, "--warm-up is %v, must not be negative", cfg.WarmUp)
+	if err := cmdline.NotNegative(c, "warm-up"); err != nil {
+		return cfg, err
 	}
-	cfg.WarmUp = cmp.Or(cfg.WarmUp, -1) // 0 would select the default
+	cfg.WarmUp = cmp.Or(c.Duration("warm-up"), -1) // 0 would select the default
 	if only := c.String("only"); only != "" {
 		cfg.Rows = strings.Split(only, ",")
 	}

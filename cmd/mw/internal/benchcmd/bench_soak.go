@@ -1,6 +1,7 @@
 package benchcmd
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -84,13 +85,8 @@ func soakConfig(c *cli.Context) (zkbench.SoakConfig, error) {
 	cfg := zkbench.SoakConfig{
 		Time: c.Duration("time"), Every: c.Duration("every"), Rate: c.Int("rate"), Conns: c.Int("conns"), Dir: c.String("data"),
 	}
-	if err := cmdline.NoArguments(c); err != nil {
+	if err := cmp.Or(cmdline.NoArguments(c), cmdline.Positive(c, "rate", "conns")); err != nil {
 		return cfg, err
-	}
-	for _, name := range []string{"rate", "conns"} {
-		if n := c.Int(name); n < 1 {
-			return cfg, cmdline.Usagef(c, "--%s is %d, must be at least 1", name, n)
-		}
 	}
 	if cfg.Every < 10*time.Millisecond || cfg.Time < cfg.Every {
 		return cfg, cmdline.Usagef(c, "--time is %v and --every is %v; --every must be at least 10ms and at most --time", cfg.Time, cfg.Every)

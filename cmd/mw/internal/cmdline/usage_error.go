@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/mwqueue/mw/internal/policy/parallel"
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
@@ -121,6 +122,40 @@ func NoArguments(c *cli.Context) error {
 		hint = fmt.Sprintf("did you mean %q? For all subcommands, %s", meant, hint)
 	}
 	return &Failure{Err: fmt.Errorf("%s has no subcommand %q", CommandName(c), word), Code: ExitUsage, Hint: hint}
+}
+
+// WithoutArguments returns an action that rejects arguments, and otherwise calls the given action.
+func WithoutArguments(action cli.ActionFunc) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		if err := NoArguments(c); err != nil {
+			return err
+		}
+		return action(c)
+	}
+}
+
+// Positive returns a usage error if one of the integer or duration flags is set to 0 or less.
+func Positive(c *cli.Context, names ...string) error {
+	for _, name := range names {
+		switch d, isDuration := c.Value(name).(time.Duration); {
+		case !c.IsSet(name):
+		case isDuration && d <= 0:
+			return Usagef(c, "--%s is %s, must be more than 0", name, d)
+		case !isDuration && c.Int64(name) < 1:
+			return Usagef(c, "--%s is %d, must be at least 1", name, c.Int64(name))
+		}
+	}
+	return nil
+}
+
+// NotNegative returns a usage error if one of the integer or duration flags is negative.
+func NotNegative(c *cli.Context, names ...string) error {
+	for _, name := range names {
+		if value := c.String(name); strings.HasPrefix(value, "-") {
+			return Usagef(c, "--%s is %s, must not be negative", name, value)
+		}
+	}
+	return nil
 }
 
 func NoSuchCommand(name string) *Failure {

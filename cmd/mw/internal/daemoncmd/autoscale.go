@@ -156,12 +156,7 @@ func checkAutoscaleFlags(c *cli.Context) error {
 	case provider == "slurm" && c.Duration("time-limit") == 0:
 		return cmdline.Usagef(c, "--provider slurm needs --time-limit, such as 4h")
 	}
-	for _, name := range []string{"idle-timeout", "grace", "start-timeout", "interval"} {
-		if d := c.Duration(name); d <= 0 {
-			return cmdline.Usagef(c, "--%s is %s, must be more than 0", name, d)
-		}
-	}
-	return checkWorkerArguments(c)
+	return cmp.Or(cmdline.Positive(c, "idle-timeout", "grace", "start-timeout", "interval"), checkWorkerArguments(c))
 }
 
 // checkWorkerArguments validates the names of the flags after "--".

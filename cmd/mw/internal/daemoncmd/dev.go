@@ -45,10 +45,7 @@ Examples:
 			containerRuntimeFlag(),
 			daemon.InsecureFlag(),
 		}, cmdline.LogFlags()...),
-		Action: func(c *cli.Context) (err error) {
-			if err := cmdline.NoArguments(c); err != nil {
-				return err
-			}
+		Action: cmdline.WithoutArguments(func(c *cli.Context) (err error) {
 			cfg, err := devConfig(c)
 			if err != nil {
 				return err
@@ -98,7 +95,7 @@ Examples:
 			case sig := <-interrupt.Second(ctx): // the supervisor kills the commands when this process exits
 				return cmdline.Exit(128 + int(sig))
 			}
-		},
+		}),
 	}
 }
 
@@ -109,10 +106,8 @@ func devConfig(c *cli.Context) (local.Config, error) {
 		Workers: c.Int("workers"),
 		Slots:   c.Int("slots"),
 	}
-	for _, name := range []string{"workers", "slots"} {
-		if n := c.Int(name); n < 1 {
-			return cfg, cmdline.Usagef(c, "--%s is %d, must be at least 1", name, n)
-		}
+	if err := cmdline.Positive(c, "workers", "slots"); err != nil {
+		return cfg, err
 	}
 	// Only a longer timeout applies. It keeps tasks running on a machine that stalls.
 	if timeout, err := cmdline.GlobalDuration(c, "session-timeout", 0); err == nil && timeout > 5*time.Second {

@@ -3,6 +3,7 @@
 package daemoncmd
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -120,10 +121,9 @@ func MasterConfig(c *cli.Context) (master.Config, error) {
 	if err := daemon.CheckListen(c, cfg.Listen, "anyone who connects can see the master's status"); err != nil {
 		return cfg, err
 	}
-	for _, name := range []string{"retain-tasks", "retain-bytes", "reserve-bytes", "history-tasks", "history-bytes", "max-lost", "max-waiting"} {
-		if n := c.Int(name); n < 1 {
-			return cfg, cmdline.Usagef(c, "--%s is %d, must be at least 1", name, n)
-		}
+	counts := []string{"retain-tasks", "retain-bytes", "reserve-bytes", "history-tasks", "history-bytes", "max-lost", "max-waiting"}
+	if err := cmdline.Positive(c, counts...); err != nil {
+		return cfg, err
 	}
 	size, err := cmdline.SizeFlag(c, "max-waiting-bytes")
 	if err != nil {
@@ -132,15 +132,10 @@ func MasterConfig(c *cli.Context) (master.Config, error) {
 	if cfg.MaxWaitingBytes = size; size == 0 {
 		return cfg, cmdline.Usagef(c, "--max-waiting-bytes is 0, must be at least 1")
 	}
-	if cfg.Retention <= 0 {
-		return cfg, cmdline.Usagef(c, "--retention is %s, must be more than 0", cfg.Retention)
+	if err := cmp.Or(cmdline.Positive(c, "retention"), cmdline.NotNegative(c, "history")); err != nil {
+		return cfg, err
 	}
-	switch {
-	case cfg.History < 0:
-		return cfg, cmdline.Usagef(c, "--history is %s, must not be negative", cfg.History)
-	case cfg.History == 0:
-		cfg.History = -1 // a negative value disables the history
-	}
+	cfg.History = cmp.Or(cfg.History, -1) // a negative value disables the history
 	if cfg.Log, err = cmdline.NewLogger(c, zerolog.InfoLevel); err != nil {
 		return cfg, err
 	}

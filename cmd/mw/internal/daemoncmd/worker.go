@@ -1,6 +1,7 @@
 package daemoncmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -205,12 +206,10 @@ func WorkerConfig(c *cli.Context) (worker.Config, error) {
 // ParseWorkerFlags returns the configuration that "mw worker" would have with the given flags.
 func ParseWorkerFlags(c *cli.Context, flags []string) (cfg worker.Config, err error) {
 	command := WorkerCommand()
-	command.Action = func(c *cli.Context) (err error) {
-		if err = cmdline.NoArguments(c); err == nil {
-			cfg, err = WorkerConfig(c)
-		}
+	command.Action = cmdline.WithoutArguments(func(c *cli.Context) (err error) {
+		cfg, err = WorkerConfig(c)
 		return err
-	}
+	})
 	app := cmdline.NewApp(cmdline.Program{Version: func() string { return cmdline.Version(c) }}, command)
 	err = cmdline.Run(c.Context, app, append([]string{"mw", "worker"}, flags...))
 	return cfg, err
@@ -218,23 +217,11 @@ func ParseWorkerFlags(c *cli.Context, flags []string) (cfg worker.Config, err er
 
 // checkWorkerFlags validates the flags that can be checked without any I/O.
 func checkWorkerFlags(c *cli.Context) error {
-	if c.Int("slots") < 1 {
-		return cmdline.Usagef(c, "--slots is %d, must be at least 1", c.Int("slots"))
-	}
-	for _, name := range []string{"output-limit", "output-total"} {
-		if n := c.Int64(name); n < 1 && (n != 0 || c.IsSet(name)) {
-			return cmdline.Usagef(c, "--%s is %d, must be at least 1", name, n)
-		}
-	}
-	for _, name := range []string{"output-age", "grace", "health-interval"} {
-		if d := c.Duration(name); d <= 0 {
-			return cmdline.Usagef(c, "--%s is %s, must be more than 0", name, d)
-		}
-	}
-	for _, name := range []string{"drain-timeout", "idle-timeout", "time-limit"} {
-		if d := c.Duration(name); d < 0 {
-			return cmdline.Usagef(c, "--%s is %s, must not be negative", name, d)
-		}
+	if err := cmp.Or(
+		cmdline.Positive(c, "slots", "output-limit", "output-total", "output-age", "grace", "health-interval"),
+		cmdline.NotNegative(c, "drain-timeout", "idle-timeout", "time-limit"),
+	); err != nil {
+		return err
 	}
 	if (c.IsSet("health-check") || c.IsSet("health-interval")) && strings.TrimSpace(c.String("health-check")) == "" {
 		return cmdline.Usagef(c, "--health-check needs a command, such as 'mountpoint -q /data'")

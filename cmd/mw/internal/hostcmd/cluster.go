@@ -61,7 +61,7 @@ Old certificates and join tokens stay valid until you run it with --finish.`,
 				Flags: append([]cli.Flag{
 					&cli.BoolFlag{Name: "finish", Usage: "reject the old authority; fails while a host still uses it"},
 				}, cmdline.ServiceFlags()...),
-				Action: rotate,
+				Action: cmdline.WithoutArguments(rotate),
 			},
 			runCommand(),
 		},
@@ -130,9 +130,6 @@ func removeHost(c *cli.Context) error {
 }
 
 func rotate(c *cli.Context) error {
-	if err := cmdline.NoArguments(c); err != nil {
-		return err
-	}
 	return withRegistry(c, func(r *enroll.Registry) error {
 		if err := r.Rotate(c.Context, c.Bool("finish")); err != nil {
 			return err

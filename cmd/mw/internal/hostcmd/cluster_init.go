@@ -57,8 +57,8 @@ func initCluster(c *cli.Context, parseWorker WorkerParser) error {
 	if d := c.Duration("cert-lifetime"); d < minCertLifetime {
 		return cmdline.Usagef(c, "--cert-lifetime is %s, must be at least %s", d, minCertLifetime)
 	}
-	if d := c.Duration("token-expires"); d < 0 {
-		return cmdline.Usagef(c, "--token-expires is %s, must not be negative", d)
+	if err := cmdline.NotNegative(c, "token-expires"); err != nil {
+		return err
 	}
 	m, err := openMachine(c)
 	if err != nil {

@@ -28,7 +28,7 @@ which hosts have joined with each token.`,
 					&cli.StringFlag{Name: "role", Value: string(enroll.Worker), Usage: "admit hosts with the `ROLE` server or worker"},
 					expiryFlag("expires"),
 				}, cmdline.ServiceFlags()...),
-				Action: createToken,
+				Action: cmdline.WithoutArguments(createToken),
 			},
 			{
 				Name: "ls", Usage: "list the join tokens", UsageText: "mw cluster token ls [flags]",
@@ -63,9 +63,6 @@ func tokenLifetime(c *cli.Context, flag string, role enroll.Role) time.Duration 
 }
 
 func createToken(c *cli.Context) error {
-	if err := cmdline.NoArguments(c); err != nil {
-		return err
-	}
 	role := enroll.Role(c.String("role"))
 	if err := role.Check(); err != nil {
 		return cmdline.Usagef(c, "--role: %v", err)

@@ -44,7 +44,7 @@ func ServerCommand() *cli.Command {
 			serverExportCommand(),
 			serverWrapCounterCommand(),
 		},
-		Action: runServer,
+		Action: cmdline.WithoutArguments(runServer),
 	}
 }
 
@@ -126,9 +126,6 @@ func serverFlags() []cli.Flag {
 }
 
 func runServer(c *cli.Context) error {
-	if err := cmdline.NoArguments(c); err != nil {
-		return err
-	}
 	log, err := cmdline.NewLogger(c, zerolog.InfoLevel)
 	if err != nil {
 		return err

@@ -54,20 +54,17 @@ Examples:
 				Name: "list", Usage: "list the members", UsageText: "mw server members list [flags]",
 				Description: "Same as \"mw server members\". See \"mw help server members\".",
 				Flags:       append(membersFlags(), cmdline.OutputFlag()),
-				Action:      listMembers,
+				Action:      cmdline.WithoutArguments(listMembers),
 			},
 			membersChange("add", "'N=HOST:PORT:PORT[:observer];CLIENTPORT'", "add members, or change their addresses", addMembers),
 			membersChange("remove", "N", "remove members", removeMembers),
 			membersChange("promote", "N", "turn observers into voters", promoteMembers),
 		},
-		Action: listMembers,
+		Action: cmdline.WithoutArguments(listMembers),
 	}
 }
 
 func listMembers(c *cli.Context) error {
-	if err := cmdline.NoArguments(c); err != nil {
-		return err
-	}
 	return withMembers(c, nil)
 }
 

@@ -28,10 +28,7 @@ and run "mw server backup" on each to see which has the latest writes.
 Example:
    mw server standalone --data /var/lib/zookeeper/mw`,
 		Flags: append([]cli.Flag{daemon.DataFlag("server", "convert the data directory `DIR`")}, cmdline.LogFlags()...),
-		Action: func(c *cli.Context) error {
-			if err := cmdline.NoArguments(c); err != nil {
-				return err
-			}
+		Action: cmdline.WithoutArguments(func(c *cli.Context) error {
 			dir, err := daemon.DataDir(c, "server")
 			if err != nil {
 				return err
@@ -46,6 +43,6 @@ Example:
 			}
 			_, err = fmt.Fprintf(c.App.Writer, "%s: %s\n%s: the original member directory\n%s", dir, describe(b), kept, report)
 			return err
-		},
+		}),
 	}
 }

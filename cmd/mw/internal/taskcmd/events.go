@@ -44,14 +44,11 @@ Examples:
 			&cli.StringFlag{Name: "since", Usage: "show events after `CURSOR`, or from a recent period such as 10m", DefaultText: "1h, or now with --follow"},
 			&cli.IntFlag{Name: "limit", Aliases: []string{"n"}, Usage: "show only the last `N` events", DefaultText: "all"},
 		}, cmdline.GlobalFlags()),
-		Action: printEvents,
+		Action: cmdline.WithoutArguments(printEvents),
 	}
 }
 
 func printEvents(c *cli.Context) error {
-	if err := cmdline.NoArguments(c); err != nil {
-		return err
-	}
 	if err := cmdline.CheckOutput(c); err != nil {
 		return err
 	}

@@ -45,10 +45,7 @@ Examples:
 			withRetriesFlag(),
 		}, cmdline.GlobalFlags()...),
 		Action: func(c *cli.Context) error {
-			if n := c.Int("attempt"); n < 1 && c.IsSet("attempt") {
-				return cmdline.Usagef(c, "--attempt is %d, must be at least 1", n)
-			}
-			if err := cmdline.CheckOutput(c); err != nil {
+			if err := cmp.Or(cmdline.Positive(c, "attempt"), cmdline.CheckOutput(c)); err != nil {
 				return err
 			}
 			if c.NArg() == 1 && array.IsSelection(c.Args().First()) && !namesStep(c.Args().First()) {

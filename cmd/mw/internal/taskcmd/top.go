@@ -49,10 +49,7 @@ Example:
 		Flags: append([]cli.Flag{
 			&cli.DurationFlag{Name: "every", Value: 2 * time.Second, Usage: "refresh every `D`, or less often if a refresh is slow"},
 		}, cmdline.ServiceFlags()...),
-		Action: func(c *cli.Context) error {
-			if err := cmdline.NoArguments(c); err != nil {
-				return err
-			}
+		Action: cmdline.WithoutArguments(func(c *cli.Context) error {
 			every := c.Duration("every")
 			if every < 100*time.Millisecond {
 				return cmdline.Usagef(c, "--every is %s, must be at least 100ms", every)
@@ -77,7 +74,7 @@ Example:
 				return context.Cause(ctx)
 			}
 			return withTerminalHint(err)
-		},
+		}),
 	}
 }
 

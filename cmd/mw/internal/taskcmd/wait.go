@@ -51,8 +51,8 @@ Examples:
 			withRetriesFlag(),
 		}, sel.flags(), cmdline.ServiceFlags()),
 		Action: func(c *cli.Context) error {
-			if d := c.Duration("timeout"); d < 0 {
-				return cmdline.Usagef(c, "--timeout is %s, must not be negative", d)
+			if err := cmdline.NotNegative(c, "timeout"); err != nil {
+				return err
 			}
 			ctx := c.Context
 			if d := c.Duration("timeout"); d > 0 {

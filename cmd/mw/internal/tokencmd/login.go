@@ -120,10 +120,7 @@ func LogoutCommand() *cli.Command {
 		Usage:       "delete the token that \"mw login\" stored",
 		UsageText:   "mw logout",
 		Description: "The token stays valid until it expires or an administrator revokes it.\n\nExample:\n   mw logout",
-		Action: func(c *cli.Context) error {
-			if err := cmdline.NoArguments(c); err != nil {
-				return err
-			}
+		Action: cmdline.WithoutArguments(func(c *cli.Context) error {
 			os.Remove(signInPagePath()) // The page from "mw ui" contains the token too. It rarely exists.
 			err := os.Remove(connect.LoginPath())
 			if errors.Is(err, fs.ErrNotExist) {
@@ -131,6 +128,6 @@ func LogoutCommand() *cli.Command {
 				return nil
 			}
 			return err
-		},
+		}),
 	}
 }

@@ -41,14 +41,11 @@ Examples:
 		Flags: append([]cli.Flag{
 			&cli.BoolFlag{Name: "print", Usage: "print the sign-in link instead of opening it"},
 		}, cmdline.ServiceFlags()...),
-		Action: openUI,
+		Action: cmdline.WithoutArguments(openUI),
 	}
 }
 
 func openUI(c *cli.Context) error {
-	if err := cmdline.NoArguments(c); err != nil {
-		return err
-	}
 	login, err := uiLogin(c)
 	if err != nil {
 		return err

@@ -129,8 +129,8 @@ func runLock(c *cli.Context) error {
 	if !slices.Contains(words, "--") && !cmdline.AfterDoubleDash(cmdline.Argv(c), words) {
 		cmdline.WarnMisplacedFlag(c, w.argv)
 	}
-	if d := c.Duration("timeout"); d < 0 {
-		return cmdline.Usagef(c, "--timeout is %s, must not be negative", d)
+	if err := cmdline.NotNegative(c, "timeout"); err != nil {
+		return err
 	}
 	if n := c.Int("conflict-exit-code"); n < 0 || n > 255 {
 		return cmdline.Usagef(c, "--conflict-exit-code is %d, must be from 0 to 255", n)
