@@ -46,12 +46,7 @@ Examples:
    mw limit rm api`,
 		Flags: cmdline.GlobalFlags(),
 		Subcommands: []*cli.Command{
-			{
-				Name: "ls", Usage: "list the limits", UsageText: "mw limit ls [flags]",
-				Description: "This is the same as \"mw limit\" without a subcommand. See \"mw help limit\".",
-				Flags:       cmdline.GlobalFlags(),
-				Action:      connect.ListAction(printLimits),
-			},
+			cmdline.ListCommand("limit", "list the limits", connect.ListAction(printLimits)),
 			{
 				Name: "set", Usage: "set a concurrency limit or rate limit", UsageText: "mw limit set [flags] NAME N|N/s|N/m|N/h|N/d",
 				Description: "Sets the limit, then lists all limits. A limit of 0 blocks every task that needs\nNAME. See \"mw help limit\".",
@@ -93,18 +88,20 @@ func changeLimit(c *cli.Context, maxArgs int, change func(client ops.Queue, name
 	if err := task.CheckLimit(name); err != nil {
 		return cmdline.Usagef(c, "%v", err)
 	}
+	return changeAndList(c, printLimits, func(client ops.Queue) error { return change(client, name) })
+}
+
+// changeAndList changes a setting, and then lists all settings of its kind.
+func changeAndList(c *cli.Context, list func(*cli.Context, ops.Queue) error, change func(ops.Queue) error) error {
 	if err := cmdline.CheckOutput(c); err != nil {
 		return err
 	}
-	client, err := connect.OpenClient(c)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	if err := change(client, name); err != nil {
-		return err
-	}
-	return printLimits(c, client)
+	return connect.WithClient(c, func(client ops.Queue) error {
+		if err := change(client); err != nil {
+			return err
+		}
+		return list(c, client)
+	})
 }
 
 func printLimits(c *cli.Context, client ops.Queue) error {

@@ -42,12 +42,7 @@ Examples:
    mw owner reset ci`,
 		Flags: cmdline.GlobalFlags(),
 		Subcommands: []*cli.Command{
-			{
-				Name: "ls", Usage: "list the owners", UsageText: "mw owner ls [flags]",
-				Description: "This is the same as \"mw owner\" without a subcommand. See \"mw help owner\".",
-				Flags:       cmdline.GlobalFlags(),
-				Action:      connect.ListAction(printOwners),
-			},
+			cmdline.ListCommand("owner", "list the owners", connect.ListAction(printOwners)),
 			{
 				Name: "set", Usage: "set an owner's limits", UsageText: "mw owner set [flags] NAME|--default",
 				Description: "Sets the given limits, then lists all owners. An owner's own limit overrides the\ndefault. Lowering a limit does not stop running tasks.",
@@ -82,17 +77,10 @@ It requires an admin token, or an access file with the role master or server.`,
 }
 
 func setOwnerLimits(c *cli.Context) error {
-	var l owners.Limits
-	for _, flag := range []struct {
-		name  string
-		limit **int
-	}{{"max-running", &l.MaxRunning}, {"max-waiting", &l.MaxWaiting}} {
-		if n := c.Int(flag.name); n < 0 {
-			return cmdline.Usagef(c, "--%s is %d, must not be negative", flag.name, n)
-		} else if c.IsSet(flag.name) {
-			*flag.limit = &n
-		}
+	if err := cmdline.NotNegative(c, "max-running", "max-waiting"); err != nil {
+		return err
 	}
+	l := owners.Limits{MaxRunning: cmdline.IfSet[int](c, "max-running"), MaxWaiting: cmdline.IfSet[int](c, "max-waiting")}
 	var err error
 	if l.Quota, err = parseQuota(c.StringSlice("quota")); err != nil {
 		return cmdline.Usagef(c, "--%v", err)
@@ -131,15 +119,7 @@ func changeOwner(c *cli.Context, l owners.Limits) error {
 	if err := task.CheckOwner(c.Args().First()); err != nil && c.Args().Present() {
 		return cmdline.Usagef(c, "%v", err)
 	}
-	if err := cmdline.CheckOutput(c); err != nil {
-		return err
-	}
-	return connect.WithClient(c, func(client ops.Queue) error {
-		if err := client.SetOwnerLimits(c.Context, name, l); err != nil {
-			return err
-		}
-		return printOwners(c, client)
-	})
+	return changeAndList(c, printOwners, func(client ops.Queue) error { return client.SetOwnerLimits(c.Context, name, l) })
 }
 
 func removeOwner(c *cli.Context) error {

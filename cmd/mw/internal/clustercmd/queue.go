@@ -48,12 +48,7 @@ Examples:
    mw queue pause nightly`,
 		Flags: cmdline.GlobalFlags(),
 		Subcommands: []*cli.Command{
-			{
-				Name: "ls", Usage: "list the queues", UsageText: "mw queue ls [flags]",
-				Description: "This is the same as \"mw queue\" without a subcommand. See \"mw help queue\".",
-				Flags:       cmdline.GlobalFlags(),
-				Action:      connect.ListAction(printQueues),
-			},
+			cmdline.ListCommand("queue", "list the queues", connect.ListAction(printQueues)),
 			{
 				Name: "set", Usage: "set a queue's weight and limits", UsageText: "mw queue set NAME [flags]",
 				Description: "Changes only the given settings, then lists all queues. See \"mw help queue\".",
@@ -89,15 +84,11 @@ func queuePauseCommand(name, usage string, paused bool) *cli.Command {
 }
 
 func setQueue(c *cli.Context) error {
-	var u ops.QueueUpdate
-	if c.IsSet("weight") {
-		u.Weight = new(c.Int("weight"))
-	}
-	if c.IsSet("limit") {
-		u.Limit = new(c.Int("limit"))
-	}
-	if c.IsSet("max-waiting") {
-		u.MaxWaiting = new(c.Int64("max-waiting"))
+	u := ops.QueueUpdate{
+		Weight:      cmdline.IfSet[int](c, "weight"),
+		Limit:       cmdline.IfSet[int](c, "limit"),
+		MaxWaiting:  cmdline.IfSet[int64](c, "max-waiting"),
+		Preemptible: cmdline.IfSet[bool](c, "preemptible"),
 	}
 	if c.IsSet("max-waiting-bytes") {
 		size, err := cmdline.SizeFlag(c, "max-waiting-bytes")
@@ -117,9 +108,6 @@ func setQueue(c *cli.Context) error {
 			}
 			*flag.value = new(task.Duration(d))
 		}
-	}
-	if c.IsSet("preemptible") {
-		u.Preemptible = new(c.Bool("preemptible"))
 	}
 	if u == (ops.QueueUpdate{}) {
 		return cmdline.Usagef(c, "nothing to set: give --weight, --limit, --max-waiting or another setting")
@@ -141,23 +129,15 @@ func changeQueue(c *cli.Context, change ops.QueueUpdate) error {
 	case err != nil:
 		return cmdline.Usagef(c, "%v", err)
 	}
-	if err := cmdline.CheckOutput(c); err != nil {
-		return err
-	}
-	client, err := connect.OpenClient(c)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	if c.Command.Name != "set" { // Do not warn in "mw queue set", which is commonly run before a queue has any tasks.
-		if err := noteUnknownQueue(c, client); err != nil {
-			return err
+	return changeAndList(c, printQueues, func(client ops.Queue) error {
+		if c.Command.Name != "set" { // Do not warn in "mw queue set", which is commonly run before a queue has any tasks.
+			if err := noteUnknownQueue(c, client); err != nil {
+				return err
+			}
 		}
-	}
-	if _, err := client.UpdateQueue(c.Context, c.Args().First(), change); err != nil {
+		_, err := client.UpdateQueue(c.Context, c.Args().First(), change)
 		return err
-	}
-	return printQueues(c, client)
+	})
 }
 
 // noteUnknownQueue prints a warning if the queue named on the command line does not exist yet,

@@ -108,12 +108,9 @@ func setSecret(c *cli.Context) error {
 	if err := secret.CheckValue(value); err != nil {
 		return cmdline.Usagef(c, "secret %s: %v", name, err)
 	}
-	client, err := connect.OpenClient(c)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	return client.SetSecret(c.Context, name, value, c.Bool("shared"))
+	return connect.WithClient(c, func(client ops.Queue) error {
+		return client.SetSecret(c.Context, name, value, c.Bool("shared"))
+	})
 }
 
 // readSecretValue reads --file, stdin or the terminal. It stops when the command is interrupted.
@@ -179,12 +176,9 @@ func removeSecret(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	client, err := connect.OpenClient(c)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	return client.RemoveSecret(c.Context, name, c.Bool("shared"))
+	return connect.WithClient(c, func(client ops.Queue) error {
+		return client.RemoveSecret(c.Context, name, c.Bool("shared"))
+	})
 }
 
 func printSecrets(c *cli.Context, client ops.Queue) error {

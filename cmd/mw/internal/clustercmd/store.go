@@ -91,18 +91,10 @@ A location is refused if the cluster's store is missing from it.`,
 
 func setStore(c *cli.Context) error {
 	change, err := parseStoreChange(c)
-	if err == nil {
-		err = cmdline.CheckOutput(c)
-	}
-	if err != nil {
+	if err := cmp.Or(err, cmdline.CheckOutput(c)); err != nil {
 		return err
 	}
-	client, err := connect.OpenClient(c)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	return changeStore(c, client, change)
+	return connect.WithClient(c, func(client ops.Queue) error { return changeStore(c, client, change) })
 }
 
 func parseStoreChange(c *cli.Context) (change blobstore.Change, err error) {

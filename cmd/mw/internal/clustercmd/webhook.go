@@ -90,12 +90,7 @@ func withWebhookHost(action func(*cli.Context, ops.Queue, string) error) cli.Act
 		} else if err != nil {
 			return cmdline.Usagef(c, "%v", err)
 		}
-		client, err := connect.OpenClient(c)
-		if err != nil {
-			return err
-		}
-		defer client.Close()
-		return action(c, client, host)
+		return connect.WithClient(c, func(client ops.Queue) error { return action(c, client, host) })
 	}
 }
 
@@ -112,12 +107,7 @@ func retryWebhook(c *cli.Context) error {
 	if c.NArg() != 1 || err != nil {
 		return cmdline.Usagef(c, "retry takes one task ID, such as 42")
 	}
-	client, err := connect.OpenClient(c)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	return client.RetryWebhook(c.Context, id)
+	return connect.WithClient(c, func(client ops.Queue) error { return client.RetryWebhook(c.Context, id) })
 }
 
 func printWebhookHosts(c *cli.Context, client ops.Queue) error {

@@ -6,6 +6,7 @@ package cmdline
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"os"
 	"strings"
 
@@ -74,6 +75,16 @@ func SetUpCommand(c *cli.Command, prefix string) {
 	for _, sub := range c.Subcommands {
 		sub.HelpName = cmp.Or(c.HelpName, "mw "+c.Name) + " " + sub.Name
 		SetUpCommand(sub, prefix)
+	}
+}
+
+// ListCommand returns the subcommand "ls" of a command whose own action prints the same list.
+func ListCommand(parent, usage string, list cli.ActionFunc) *cli.Command {
+	return &cli.Command{
+		Name: "ls", Usage: usage, UsageText: "mw " + parent + " ls [flags]",
+		Description: fmt.Sprintf(`This is the same as "mw %s" without a subcommand. See "mw help %[1]s".`, parent),
+		Flags:       GlobalFlags(),
+		Action:      list,
 	}
 }
 

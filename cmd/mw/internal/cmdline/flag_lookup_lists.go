@@ -29,6 +29,14 @@ func FindFlag(c *cli.Context, name string) cli.Flag {
 	return nil
 }
 
+// IfSet returns the value of a flag whose type is T, or nil if the flag is not set.
+func IfSet[T any](c *cli.Context, name string) *T {
+	if !c.IsSet(name) {
+		return nil
+	}
+	return new(c.Value(name).(T))
+}
+
 func TakesValue(flags []cli.Flag, name string) bool {
 	f, ok := FlagByName(flags, name).(cli.DocGenerationFlag)
 	return ok && f.TakesValue()

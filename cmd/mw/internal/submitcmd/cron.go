@@ -43,12 +43,7 @@ Examples:
    mw ps --name nightly --state failed`,
 		Flags: cmdline.GlobalFlags(),
 		Subcommands: []*cli.Command{
-			{
-				Name: "ls", Usage: "list the schedules", UsageText: "mw cron ls [flags]",
-				Description: "This is the same as \"mw cron\" without a subcommand. See \"mw help cron\".",
-				Flags:       cmdline.GlobalFlags(),
-				Action:      connect.ListAction(listSchedules),
-			},
+			cmdline.ListCommand("cron", "list the schedules", connect.ListAction(listSchedules)),
 			cronAddCommand(),
 			cronShowCommand(),
 			cronHistoryCommand(),

@@ -53,12 +53,7 @@ Examples:
 				}, cmdline.ServiceFlags()...),
 				Action: createToken,
 			},
-			{
-				Name: "ls", Usage: "list the tokens", UsageText: "mw token ls [flags]",
-				Description: "This is the same as \"mw token\" without a subcommand. See \"mw help token\".",
-				Flags:       cmdline.GlobalFlags(),
-				Action:      listTokens,
-			},
+			cmdline.ListCommand("token", "list the tokens", listTokens),
 			{
 				Name: "revoke", Usage: "revoke a token", UsageText: "mw token revoke [flags] NAME",
 				Description: "Every master rejects the token within a few seconds and ends its open requests.\nThe owner's tasks and schedules continue.",
