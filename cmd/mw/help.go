@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/urfave/cli/v2"
 )
 
@@ -121,40 +122,23 @@ func flagList(flags, page []cli.Flag) string {
 		name, _, _ := strings.Cut(cmdline.FlagHelp(f), "\t")
 		column = max(column, len(indent)+utf8.RuneCountInString(name)+2)
 	}
-	var b strings.Builder
+	var rows []string
 	for _, f := range flags {
 		name, usage, _ := strings.Cut(cmdline.FlagHelp(f), "\t")
-		line := indent + name
-		line += strings.Repeat(" ", column-utf8.RuneCountInString(line)-1)
-		for word := range strings.FieldsSeq(usage) {
-			if utf8.RuneCountInString(line)+1+utf8.RuneCountInString(word) > pageWidth && strings.TrimSpace(line) != "" {
-				b.WriteString(line + "\n")
-				line = strings.Repeat(" ", column-1)
-			}
-			line += " " + word
-		}
-		b.WriteString(line + "\n")
+		rows = append(rows, console.Wrap(indent+name, usage, column, pageWidth))
 	}
-	return strings.TrimSuffix(b.String(), "\n")
+	return strings.Join(rows, "\n")
 }
 
 // globalNames returns the names of those given flags that are global, wrapped to the page width.
 func globalNames(flags []cli.Flag) string {
-	text, line := "", ""
+	names := ""
 	for _, f := range flags {
-		if !cmdline.IsGlobal(f) {
-			continue
+		if cmdline.IsGlobal(f) {
+			names += " --" + f.Names()[0]
 		}
-		if name := " --" + f.Names()[0]; len(line)+len(name) <= pageWidth-2 {
-			line += name
-			continue
-		}
-		text, line = text+"  "+line+"\n", " --"+f.Names()[0]
 	}
-	if line == "" {
-		return ""
-	}
-	return text + "  " + line
+	return strings.TrimRight(console.Wrap("", names, 3, pageWidth), " ")
 }
 
 // firstHelp is printed when mw runs without arguments. It is short, so that it does not scroll the

@@ -69,8 +69,7 @@ func versionCommand() *cli.Command {
 var versionFlag = &cli.BoolFlag{Name: "version", Usage: "print the version"}
 
 func printVersion(c *cli.Context) error {
-	switch cmdline.Global(c, "output") {
-	case "json", "jsonl":
+	if cmdline.IsJSONOutput(c) {
 		return json.NewEncoder(c.App.Writer).Encode(map[string]string{
 			"version": programVersion(), "go": runtime.Version(), "platform": runtime.GOOS + "/" + runtime.GOARCH,
 		})

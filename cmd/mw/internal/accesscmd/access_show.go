@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"text/tabwriter"
 	"time"
 
 	"github.com/mwqueue/mw/access"
@@ -70,7 +69,7 @@ func showAccess(c *cli.Context) error {
 		_, err := fmt.Fprintln(c.App.Writer, path)
 		return err
 	}
-	tw := tabwriter.NewWriter(c.App.Writer, 0, 0, 2, ' ', 0)
+	tw := console.NewTable(c.App.Writer)
 	for _, row := range [][2]string{
 		{"file", shown.File}, {"role", shown.Role}, {"name", shown.Name}, {"servers", cmp.Or(shown.Servers, "not set")},
 		{"identity", shown.Identity}, {"until", untilText(file.Expires)},

@@ -8,7 +8,6 @@ import (
 	"io"
 	"runtime"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/mwqueue/mw/bench"
@@ -66,12 +65,11 @@ Examples:
 			if err != nil {
 				return err
 			}
-			r, err := bench.Queue(c.Context, cfg, func(step string) { console.Notef("%s…", step) })
+			r, err := bench.Queue(c.Context, cfg, printStep)
 			if err != nil {
 				return err
 			}
-			switch cmdline.Global(c, "output") {
-			case "json", "jsonl":
+			if cmdline.IsJSONOutput(c) {
 				return json.NewEncoder(c.App.Writer).Encode(r)
 			}
 			return printBench(c.App.Writer, r)
@@ -103,7 +101,7 @@ func benchConfig(c *cli.Context) (bench.Config, error) {
 
 // printBench prints the report as a table with one column per run and a description of each row.
 func printBench(w io.Writer, r bench.Report) error {
-	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	tw := console.NewTable(w)
 	row := func(cells ...string) { fmt.Fprintln(tw, strings.Join(cells, "\t")) }
 	both := func(what string, cell func(bench.Figures) string, how string) {
 		if r.Retained == nil {

@@ -141,8 +141,7 @@ func peerConfig(c *cli.Context, rows []string, counts ...string) (zkbench.Config
 
 // printReport prints a report as text or JSON.
 func printReport(c *cli.Context, r interface{ Print(w io.Writer) error }) error {
-	switch cmdline.Global(c, "output") {
-	case "json", "jsonl":
+	if cmdline.IsJSONOutput(c) {
 		return json.NewEncoder(c.App.Writer).Encode(r)
 	}
 	return r.Print(c.App.Writer)

@@ -54,8 +54,7 @@ func soakAction(c *cli.Context) error {
 	}
 	out := c.App.Writer
 	report := func(s zkbench.Sample) { printSample(out, s) }
-	format := cmdline.Global(c, "output")
-	if format == "json" || format == "jsonl" {
+	if cmdline.IsJSONOutput(c) {
 		lines := json.NewEncoder(out)
 		report = func(s zkbench.Sample) { _ = lines.Encode(s) }
 	} else {
@@ -70,7 +69,7 @@ func soakAction(c *cli.Context) error {
 		console.Notef("%d samples are too few to judge stability", len(samples))
 		return nil
 	}
-	if format == "json" || format == "jsonl" {
+	if cmdline.IsJSONOutput(c) {
 		err = json.NewEncoder(out).Encode(v)
 	} else {
 		_, err = fmt.Fprintln(out, strings.Join(v.Reasons, "\n"))

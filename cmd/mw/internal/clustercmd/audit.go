@@ -95,7 +95,6 @@ func printAudit(c *cli.Context, client ops.Queue, q audit.Query) error {
 			return []string{e.Time.Local().Format(time.DateTime), e.User, identityText(e), e.Action, targetText(e), e.Detail}
 		},
 		ID:       func(e audit.Entry) string { return cmp.Or(e.Tasks, e.Target) },
-		JSON:     func(e audit.Entry) any { return e },
 		Truncate: true,
 	}.Print(c)
 }

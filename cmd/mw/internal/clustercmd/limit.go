@@ -139,8 +139,7 @@ func printLimits(c *cli.Context, client ops.Queue) error {
 			}
 			return []string{l.Name, l.Limit, used, strings.Join(by, " ")}
 		},
-		ID:   func(l limitJSON) string { return l.Name },
-		JSON: func(l limitJSON) any { return l },
+		ID: func(l limitJSON) string { return l.Name },
 	}.Print(c)
 }
 

@@ -197,8 +197,7 @@ func printQueues(c *cli.Context, client ops.Queue) error {
 			}
 			return []string{q.Name, q.state, strconv.Itoa(q.Weight), limit, assigned, waiting, q.waitingLimits(), q.flags()}[:len(header)]
 		},
-		ID:   func(q queueJSON) string { return q.Name },
-		JSON: func(q queueJSON) any { return q },
+		ID: func(q queueJSON) string { return q.Name },
 	}.Print(c)
 }
 

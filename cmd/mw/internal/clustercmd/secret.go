@@ -200,7 +200,6 @@ func printSecrets(c *cli.Context, client ops.Queue) error {
 			}
 			return []string{s.Name, cmp.Or(s.Owner, "(shared)"), updated}
 		},
-		ID:   func(s submit.Secret) string { return s.Name },
-		JSON: func(s submit.Secret) any { return s },
+		ID: func(s submit.Secret) string { return s.Name },
 	}.Print(c)
 }

@@ -34,7 +34,6 @@ func verifyStore(c *cli.Context, client ops.Queue) error {
 		Header: []string{"TASK", "PROBLEM", "CONTENT", "BLOB"},
 		Cells:  func(f blobstore.Fault) []string { return []string{referrer(f), f.Problem, f.Content, f.Key} },
 		ID:     referrer,
-		JSON:   func(f blobstore.Fault) any { return f },
 	}.Print(c)
 	if err != nil {
 		return err

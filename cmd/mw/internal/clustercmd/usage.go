@@ -52,7 +52,6 @@ func printUsage(c *cli.Context, client ops.Queue) error {
 		Cells: func(t ops.UsageTotal) []string {
 			return append(names(t), fmt.Sprintf("%.3f", t.CPUHours), fmt.Sprintf("%.3f", t.GPUHours))
 		},
-		ID:   func(t ops.UsageTotal) string { return strings.Join(names(t), "/") },
-		JSON: func(t ops.UsageTotal) any { return t },
+		ID: func(t ops.UsageTotal) string { return strings.Join(names(t), "/") },
 	}.Print(c)
 }

@@ -140,7 +140,6 @@ func printDeliveries(c *cli.Context, client ops.Queue) error {
 			}
 			return []string{s.Task, s.Host, string(s.State), strconv.Itoa(s.Attempts), next, cmp.Or(console.Sanitize(s.Error), "-")}
 		},
-		ID:   func(s outbox.Status) string { return s.Task },
-		JSON: func(s outbox.Status) any { return s },
+		ID: func(s outbox.Status) string { return s.Task },
 	}.Print(c)
 }

@@ -9,7 +9,6 @@ import (
 	"iter"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/urfave/cli/v2"
@@ -21,7 +20,7 @@ type Listing[T any] struct {
 	Header []string
 	Cells  func(T) []string // returns one cell per Header column
 	ID     func(T) string
-	JSON   func(T) any // returns the row's JSON form; released fields must stay
+	JSON   func(T) any // returns the row's JSON form, if that is not the row itself; released fields must stay
 
 	Truncate bool // on a terminal, truncate each row to the terminal's width
 	// Optional lists the columns that are hidden when they are empty. On a narrow terminal, the
@@ -53,16 +52,19 @@ func (l Listing[T]) PrintAll(c *cli.Context, rows iter.Seq2[T, error]) error {
 func (l Listing[T]) PrintAs(c *cli.Context, format string, rows iter.Seq2[T, error]) (err error) {
 	w := bufio.NewWriter(console.EscapeOnTerminal(c.App.Writer))
 	defer func() { err = cmp.Or(err, w.Flush()) }()
+	if l.JSON == nil {
+		l.JSON = func(r T) any { return r }
+	}
 	var write func(T) error
 	switch format {
 	case "json":
 		before := "[\n  "
 		write = func(r T) error {
-			text, err := marshalIndented(l.JSON(r))
+			text, err := json.MarshalIndent(l.JSON(r), "  ", "  ")
 			if err != nil {
 				return err
 			}
-			_, err = w.WriteString(before + text)
+			_, err = w.WriteString(before + string(text))
 			before = ",\n  "
 			return err
 		}
@@ -100,15 +102,6 @@ func (l Listing[T]) PrintAs(c *cli.Context, format string, rows iter.Seq2[T, err
 		}
 	}
 	return nil
-}
-
-// marshalIndented encodes v with the indentation of a list item in WriteJSON's output.
-func marshalIndented(v any) (string, error) {
-	var text strings.Builder
-	enc := json.NewEncoder(&text)
-	enc.SetIndent("  ", "  ")
-	err := enc.Encode(v)
-	return strings.TrimSuffix(text.String(), "\n"), err
 }
 
 // WriteJSON writes v as indented JSON, the format of --output json.
@@ -166,7 +159,7 @@ func dropColumn(lines [][]string, i int) {
 // align pads the cells into columns.
 func align(lines [][]string, most int) string {
 	var text strings.Builder
-	tw := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	tw := console.NewTable(&text)
 	for _, cells := range lines {
 		for i := range cells {
 			if cells[i] = console.Sanitize(cells[i]); most > 0 && i < len(cells)-1 {
@@ -183,6 +176,12 @@ func align(lines [][]string, most int) string {
 func IsTableOutput(c *cli.Context) bool {
 	format := Global(c, "output")
 	return format == "" || format == "table"
+}
+
+// IsJSONOutput reports whether --output selects json or jsonl.
+func IsJSONOutput(c *cli.Context) bool {
+	format := Global(c, "output")
+	return format == "json" || format == "jsonl"
 }
 
 // CheckOutput validates --output, so that a command can fail before it has any effect.

@@ -9,8 +9,10 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"text/tabwriter"
 	"time"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/mwqueue/mw/internal/syntax/textwidth"
 	"golang.org/x/term"
@@ -123,4 +125,31 @@ func FormatPairs(pairs map[string]string) string {
 		list = append(list, k+"="+pairs[k])
 	}
 	return strings.Join(list, " ")
+}
+
+// A Table aligns the tab-separated cells that are written to it. The caller must call Flush.
+type Table struct{ *tabwriter.Writer }
+
+// NewTable returns a table that writes to w.
+func NewTable(w io.Writer) Table { return Table{tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)} }
+
+// Field writes a row with a name and a sanitized value, unless the value is empty.
+func (t Table) Field(name, value string) {
+	if value != "" {
+		fmt.Fprintf(t, "%s\t%s\n", name, Sanitize(value))
+	}
+}
+
+// Wrap returns a label, followed by a text that is indented to the given column and wrapped to the given width.
+// A width of 0 disables wrapping.
+func Wrap(label, text string, column, width int) string {
+	wrapped, line := "", fmt.Sprintf("%-*s", column-1, label)
+	for word := range strings.FieldsSeq(text) {
+		if width > 0 && utf8.RuneCountInString(line+" "+word) > width && strings.TrimSpace(line) != "" {
+			wrapped += line + "\n"
+			line = strings.Repeat(" ", column-1)
+		}
+		line += " " + word
+	}
+	return wrapped + line
 }

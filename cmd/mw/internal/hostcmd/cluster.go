@@ -110,8 +110,7 @@ func listHosts(c *cli.Context) error {
 				}
 				return []string{h.Name, string(h.Role), h.Address, state, h.Joined.Local().Format(time.DateOnly)}
 			},
-			JSON: func(h enroll.HostStatus) any { return h },
-			ID:   func(h enroll.HostStatus) string { return h.Name },
+			ID: func(h enroll.HostStatus) string { return h.Name },
 		}.Print(c)
 	})
 }

@@ -101,8 +101,7 @@ func listTokens(c *cli.Context) error {
 				}
 				return []string{t.ID, string(t.Role), t.Created.Local().Format(time.DateTime), expires}
 			},
-			JSON: func(t enroll.TokenInfo) any { return t },
-			ID:   func(t enroll.TokenInfo) string { return t.ID },
+			ID: func(t enroll.TokenInfo) string { return t.ID },
 		}.Print(c)
 	})
 }

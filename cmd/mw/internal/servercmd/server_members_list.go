@@ -3,7 +3,6 @@ package servercmd
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -11,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"text/tabwriter"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -28,7 +26,6 @@ type membership struct {
 	Members []listedMember `json:"members"`
 
 	version int64
-	queried bool // true once the members' states have been queried
 }
 
 type listedMember struct {
@@ -117,42 +114,21 @@ func (m membership) print(c *cli.Context) error {
 	switch cmdline.Global(c, "output") {
 	case "json":
 		return cmdline.WriteJSON(w, m)
-	case "jsonl":
-		enc := json.NewEncoder(w)
-		for _, one := range m.Members {
-			if err := enc.Encode(one); err != nil {
-				return err
-			}
-		}
-		return nil
-	case "id":
-		for _, one := range m.Members {
-			fmt.Fprintln(w, one.Number)
-		}
-		return nil
+	case "jsonl", "id":
+		id := func(one listedMember) string { return strconv.Itoa(one.Number) }
+		return cmdline.Listing[listedMember]{Rows: m.Members, ID: id}.Print(c)
 	}
 	if len(m.Members) == 0 {
 		console.Notef("the server is standalone, so it has no members")
 		return nil
 	}
-	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	head := "MEMBER\tADDRESS\tROLE\tCLIENTS"
-	if m.queried {
-		head += "\tSTATE"
-	}
-	fmt.Fprintln(tw, head)
+	tw := console.NewTable(w)
+	fmt.Fprintln(tw, "MEMBER\tADDRESS\tROLE\tCLIENTS\tSTATE")
 	for _, one := range m.Members {
-		fmt.Fprintf(tw, "%d\t%s\t%s\t%s", one.Number, one.Address, one.Role, cmp.Or(one.Client, "-"))
-		if m.queried {
-			fmt.Fprintf(tw, "\t%s", cmp.Or(one.State, "-"))
-		}
-		fmt.Fprintln(tw)
+		fmt.Fprintf(tw, "%d\t%s\t%s\t%s\t%s\n", one.Number, one.Address, one.Role, cmp.Or(one.Client, "-"), cmp.Or(one.State, "-"))
 	}
-	if err := tw.Flush(); err != nil {
-		return err
-	}
-	_, err := fmt.Fprintf(w, "version %s\n", m.Version)
-	return err
+	fmt.Fprintln(tw, "version", m.Version)
+	return tw.Flush()
 }
 
 // statesTimeout bounds the queries for member states. It is short, because the list is useful
@@ -172,7 +148,6 @@ type stateReply struct {
 // list lacks a member's client address, the servers in the connect string are queried as well.
 // queryStates returns notes to print below the table.
 func (m *membership) queryStates(ctx context.Context, cfg client.Config) (notes []string) {
-	m.queried = true
 	ctx, cancel := context.WithTimeout(ctx, statesTimeout)
 	defer cancel()
 	if cfg.Dial == nil {

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -224,7 +223,7 @@ func (st *serverStatus) print(c *cli.Context) error {
 		_, err := fmt.Fprintln(w, st.Server)
 		return err
 	}
-	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	tw := console.NewTable(w)
 	row := func(name string, value any) { fmt.Fprintf(tw, "%s\t%v\n", name, value) }
 	optional := func(name string, value *int64) {
 		if value != nil {

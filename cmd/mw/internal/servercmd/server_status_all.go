@@ -1,8 +1,8 @@
 package servercmd
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"text/tabwriter"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -133,20 +132,14 @@ func (all *serviceStatus) print(c *cli.Context) error {
 	case "json":
 		return errors.Join(cmdline.WriteJSON(w, all), all.problem())
 	case "jsonl":
-		enc := json.NewEncoder(w)
-		for _, m := range all.Servers {
-			if err := enc.Encode(m); err != nil {
-				return err
-			}
-		}
-		return all.problem()
+		return cmp.Or(cmdline.Listing[memberStatus]{Rows: all.Servers}.Print(c), all.problem())
 	case "id":
 		if all.Leader != "" {
 			fmt.Fprintln(w, all.Leader)
 		}
 		return all.problem()
 	}
-	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	tw := console.NewTable(w)
 	fmt.Fprintln(tw, "SERVER\tMODE\tTERM\tZXID\tBEHIND\tCLIENTS\tUPTIME")
 	for _, m := range all.Servers {
 		if m.serverStatus == nil {

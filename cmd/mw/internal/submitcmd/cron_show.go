@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -44,12 +43,8 @@ func cronShowCommand() *cli.Command {
 
 // showSchedule prints the details of a schedule.
 func showSchedule(c *cli.Context, s ops.Schedule, now time.Time) error {
-	tw := tabwriter.NewWriter(c.App.Writer, 0, 0, 2, ' ', 0)
-	field := func(name, value string) {
-		if value != "" {
-			fmt.Fprintf(tw, "%s\t%s\n", name, console.Sanitize(value))
-		}
-	}
+	tw := console.NewTable(c.App.Writer)
+	field := tw.Field
 	field("name", s.Name)
 	field("owner", console.Abbreviate(s.Owner, 70))
 	field("times", strings.TrimSpace(s.Cron+" "+s.Zone))

@@ -154,7 +154,6 @@ func (e elementSelection) status(c *cli.Context) error {
 		},
 		Optional: []string{"CPU", "MEMORY", "PROGRESS", "VALUE"},
 		ID:       func(r ops.Element) string { return r.ID },
-		JSON:     func(r ops.Element) any { return r },
 		Truncate: true,
 	}.Print(c)
 }

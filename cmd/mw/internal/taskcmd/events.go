@@ -77,7 +77,7 @@ func printEvents(c *cli.Context) error {
 		events = lastEvents(events, limit)
 	}
 	if !cmdline.IsTableOutput(c) && !follow {
-		return cmdline.Listing[submit.Event]{ID: eventSubject, JSON: func(e submit.Event) any { return e }}.PrintAll(c, events)
+		return cmdline.Listing[submit.Event]{ID: eventSubject}.PrintAll(c, events)
 	}
 	enc, columns := json.NewEncoder(c.App.Writer), console.Width(c.App.Writer)
 	for e, err := range events {

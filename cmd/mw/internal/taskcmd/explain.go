@@ -1,10 +1,10 @@
 package taskcmd
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
-	"text/tabwriter"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -96,7 +96,7 @@ func aheadText(n int, next []task.ID) string {
 const maxWorkersShown = 20
 
 func (e explanation) print(w io.Writer) error {
-	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	tw := console.NewTable(w)
 	fmt.Fprintf(tw, "id\t%s\nstate\t%s\n", e.ID, console.Sanitize(e.State))
 	for _, text := range e.Reasons {
 		fmt.Fprintf(tw, "why\t%s\n", console.Sanitize(text))
@@ -115,11 +115,7 @@ func (e explanation) print(w io.Writer) error {
 			fmt.Fprintf(tw, "…\t%d more workers (see -o json)\n", len(e.Workers)-i)
 			break
 		}
-		why := worker.Why
-		if why == "" {
-			why = "has free capacity"
-		}
-		fmt.Fprintf(tw, "%s\t%s\n", console.Sanitize(worker.Instance), console.Sanitize(why))
+		tw.Field(console.Sanitize(worker.Instance), cmp.Or(worker.Why, "has free capacity"))
 	}
 	return tw.Flush()
 }

@@ -154,7 +154,7 @@ func (e elementSelection) results(c *cli.Context, format string) error {
 	case "table":
 		err = r.table(c)
 	default:
-		l := cmdline.Listing[ops.ElementResult]{ID: func(r ops.ElementResult) string { return r.ID }, JSON: func(r ops.ElementResult) any { return r }}
+		l := cmdline.Listing[ops.ElementResult]{ID: func(r ops.ElementResult) string { return r.ID }}
 		err = l.PrintAs(c, format, r.all(c.Context))
 	}
 	if err != nil {

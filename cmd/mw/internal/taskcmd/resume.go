@@ -159,7 +159,6 @@ func planListing(plan []rerun.Decision) cmdline.Listing[rerun.Decision] {
 			}
 			return []string{d.Name, cmp.Or(d.Task.Short(), "-"), string(d.Action), d.Reason}
 		},
-		ID:   func(d rerun.Decision) string { return string(d.Task) },
-		JSON: func(d rerun.Decision) any { return d },
+		ID: func(d rerun.Decision) string { return string(d.Task) },
 	}
 }

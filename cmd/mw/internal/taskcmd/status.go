@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -231,12 +230,8 @@ func invalidIDError(c *cli.Context, arg string) error {
 }
 
 func printStatus(w io.Writer, t ops.Details, env bool) error {
-	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	field := func(name, value string) {
-		if value != "" {
-			fmt.Fprintf(tw, "%s\t%s\n", name, console.Sanitize(value))
-		}
-	}
+	tw := console.NewTable(w)
+	field := tw.Field
 	field("id", string(t.ID))
 	field("state", console.Abbreviate(t.Phase, 60))
 	field("why", mainReason(t))

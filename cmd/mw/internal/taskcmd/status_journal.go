@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/api"
@@ -36,7 +35,7 @@ func printJournal(w io.Writer, l *journal.Listing) error {
 	if l == nil {
 		return nil
 	}
-	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	tw := console.NewTable(w)
 	omitted := max(0, len(l.Entries)-maxEntriesShown)
 	if len(l.Entries) > 0 {
 		fmt.Fprintln(tw, "\nJOURNAL\tTIME\tSTATE")

@@ -6,7 +6,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -75,7 +74,7 @@ func printSteps(w io.Writer, workflow ops.Task, steps []ops.Step) error {
 		rows = rows[:maxStepRows]
 		defer console.Notef("%d of %d steps listed; -o json lists all", len(rows), len(steps))
 	}
-	tw, now := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0), time.Now()
+	tw, now := console.NewTable(w), time.Now()
 	fmt.Fprintln(tw, "\nSTEP\tID\tSTATE\tTOOK\tDETAILS")
 	for _, s := range rows {
 		took := "-"

@@ -164,8 +164,7 @@ func listTokens(c *cli.Context) error {
 			Cells: func(t auth.Token) []string {
 				return []string{t.Name, string(t.Role), t.Owner, t.Created.Local().Format(time.DateOnly), expiryText(t), t.Scope.String()}
 			},
-			JSON: func(t auth.Token) any { return t },
-			ID:   func(t auth.Token) string { return t.Name },
+			ID: func(t auth.Token) string { return t.Name },
 		}.Print(c)
 	})
 }

@@ -31,8 +31,7 @@ func WorkerListing(workers []ops.Worker) cmdline.Listing[ops.Worker] {
 				timeLeft(w.Deadline, now), w.Reason,
 			}
 		},
-		ID:   func(w ops.Worker) string { return w.Instance },
-		JSON: func(w ops.Worker) any { return w },
+		ID: func(w ops.Worker) string { return w.Instance },
 
 		Optional: []string{"ADDR", "FREE-GPUS", "HOST", "QUEUES", "HANDLERS", "ENFORCES", "RUNTIME", "LEFT", "REASON"},
 
