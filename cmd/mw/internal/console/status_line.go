@@ -27,29 +27,39 @@ const barInterval = 500 * time.Millisecond
 // ShowProgress calls the read function twice a second, or less often if that function is slow.
 // Without a terminal, the function is never called.
 func ShowProgress(ctx context.Context, read func(context.Context) (Progress, error)) (hide func()) {
+	var p rateEstimator
+	isFirst := true
+	return ShowStatus(ctx, 0, func(ctx context.Context) time.Duration {
+		t, err := read(ctx)
+		if now := time.Now(); err == nil {
+			p.observe(now, t.Ended())
+			if !isFirst { // Skip the first update, so that no bar flashes up during a short wait.
+				StatusLine.Set(barText(t, p.perSecond(now), StatusLineWidth()))
+			}
+		}
+		isFirst = false
+		return barInterval
+	})
+}
+
+// ShowStatus repeatedly calls a function that sets the [StatusLine], until the caller calls hide. The first call
+// comes after the given pause, and each call returns the next pause. A slow call extends that pause.
+func ShowStatus(ctx context.Context, pause time.Duration, update func(context.Context) time.Duration) (hide func()) {
 	if !CanShowProgress() {
 		return func() {}
 	}
 	ctx, stop := context.WithCancel(ctx)
-	var reading sync.WaitGroup
-	reading.Go(func() { // Exits when ctx is cancelled.
-		var p rateEstimator
-		for first, pause := true, time.Duration(0); interrupt.Sleep(ctx, pause); first = false {
+	var updating sync.WaitGroup
+	updating.Go(func() { // Exits when ctx is cancelled.
+		for interrupt.Sleep(ctx, pause) {
 			began := time.Now()
-			t, err := read(ctx)
-			if now := time.Now(); err == nil {
-				p.observe(now, t.Ended())
-				if !first { // Skip the first update, so that no bar flashes up during a short wait.
-					StatusLine.Set(barText(t, p.perSecond(now), StatusLineWidth()))
-				}
-			}
-			pause = max(barInterval, 20*time.Since(began))
+			pause = max(update(ctx), 20*time.Since(began))
 		}
+		StatusLine.Set("")
 	})
 	return func() {
 		stop()
-		reading.Wait()
-		StatusLine.Set("")
+		updating.Wait()
 	}
 }
 

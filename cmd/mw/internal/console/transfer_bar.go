@@ -1,8 +1,8 @@
 package console
 
 import (
+	"context"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,26 +18,10 @@ type Transfer struct {
 
 // ShowTransfer starts to display a transfer, such as "uploading". The caller must call Hide.
 func ShowTransfer(verb string) *Transfer {
-	t := &Transfer{hide: func() {}}
-	if !CanShowProgress() {
-		return t
-	}
-	stop, began := make(chan struct{}), time.Now()
-	var drawing sync.WaitGroup
-	drawing.Go(func() {
-		for {
-			select {
-			case <-time.After(barInterval):
-				StatusLine.Set(transferText(verb, t.done.Load(), t.total.Load(), time.Since(began), StatusLineWidth()))
-			case <-stop:
-				StatusLine.Set("")
-				return
-			}
-		}
-	})
-	t.hide = sync.OnceFunc(func() {
-		close(stop)
-		drawing.Wait()
+	t, began := new(Transfer), time.Now()
+	t.hide = ShowStatus(context.Background(), barInterval, func(context.Context) time.Duration {
+		StatusLine.Set(transferText(verb, t.done.Load(), t.total.Load(), time.Since(began), StatusLineWidth()))
+		return barInterval
 	})
 	return t
 }

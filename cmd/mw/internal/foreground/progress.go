@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -24,29 +23,17 @@ const (
 // showProgress displays a task's self-reported progress in the terminal's status line, until the
 // caller calls the returned hide function.
 func showProgress(ctx context.Context, client ops.Queue, ref ops.Ref) (hide func()) {
-	if !console.CanShowProgress() {
-		return func() {}
-	}
-	ctx, stop := context.WithCancel(ctx)
-	var wg sync.WaitGroup
-	wg.Go(func() { // Exits when ctx is cancelled.
-		for pause := pollInterval; interrupt.Sleep(ctx, pause); {
-			began := time.Now()
-			if p, err := client.Progress(ctx, ref); err == nil {
-				console.StatusLine.Set(progressBar(p, console.StatusLineWidth()))
-				pause = pollInterval
-			} else {
-				console.StatusLine.Set("")
-				pause = min(pause*3/2, maxPollInterval)
-			}
-			pause = max(pause, 20*time.Since(began))
+	pause := pollInterval
+	return console.ShowStatus(ctx, pause, func(ctx context.Context) time.Duration {
+		if p, err := client.Progress(ctx, ref); err == nil {
+			console.StatusLine.Set(progressBar(p, console.StatusLineWidth()))
+			pause = pollInterval
+		} else {
+			console.StatusLine.Set("")
+			pause = min(pause*3/2, maxPollInterval)
 		}
+		return pause
 	})
-	return func() {
-		stop()
-		wg.Wait()
-		console.StatusLine.Set("")
-	}
 }
 
 // progressBar formats a task's reported progress as one line.
