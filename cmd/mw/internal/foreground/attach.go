@@ -55,6 +55,7 @@ func AttachWith(ctx context.Context, signals chan os.Signal, stop *Canceller, st
 	err := runUntilCancelled(ctx, func() error {
 		return console.WithLineWriters(stdout, stderr, func(stdout, stderr io.Writer) (err error) {
 			r, err = wait(ctx, stdout, stderr)
+			stop.Result.Store(&r)
 			if stop.FetchDir != "" && (err == nil || errors.Is(err, ErrIncomplete)) {
 				err = cmp.Or(stop.fetch(ctx, r), err)
 			}

@@ -40,6 +40,8 @@ type Canceller struct {
 
 	FetchDir string // receives the files of the finished task; optional
 
+	Result atomic.Pointer[submit.Result] // set by [Attach]; nil if the user has stopped waiting
+
 	first    atomic.Pointer[syscall.Signal] // first signal received, or nil
 	request  atomic.Pointer[task.ID]        // ID of the cancel request; nil until it is stored
 	over     atomic.Bool                    // the task has finished or was cancelled

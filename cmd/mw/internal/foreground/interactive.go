@@ -25,8 +25,8 @@ func MakeInteractive(spec *task.Spec) step.PrivateKey {
 // Interact is like [Attach] for an interactive task. Once the task runs, it connects this process's
 // streams to the command and forwards signals. With wantsTerminal, the command gets a pseudo-terminal if
 // stdin is a terminal.
-func Interact(ctx context.Context, signals chan os.Signal, stop *Canceller, key step.PrivateKey, wantsTerminal bool) (submit.Result, error) {
-	return attachForResult(ctx, signals, stop, func(ctx context.Context, _, stderr io.Writer) (submit.Result, error) {
+func Interact(ctx context.Context, signals chan os.Signal, stop *Canceller, key step.PrivateKey, wantsTerminal bool) error {
+	return AttachWith(ctx, signals, stop, true, func(ctx context.Context, _, stderr io.Writer) (submit.Result, error) {
 		var result submit.Result
 		announcement, stdout := io.Pipe() // The task's own output is one line with the address of its agent.
 		followed := make(chan error, 1)
@@ -54,28 +54,4 @@ func Interact(ctx context.Context, signals chan os.Signal, stop *Canceller, key 
 		err = <-followed
 		return result, err
 	})
-}
-
-// Follow is like [Attach] with streaming output, but also returns the task's result.
-func Follow(ctx context.Context, signals chan os.Signal, stop *Canceller) (submit.Result, error) {
-	return attachForResult(ctx, signals, stop, func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error) {
-		return waitAndPrint(ctx, stop.Client, stop.Task, true, stdout, stderr)
-	})
-}
-
-// attachForResult is like [AttachWith], but also returns the result. The result is zero if the user has
-// stopped waiting.
-func attachForResult(ctx context.Context, signals chan os.Signal, stop *Canceller, wait func(context.Context, io.Writer, io.Writer) (submit.Result, error)) (submit.Result, error) {
-	results := make(chan submit.Result, 1)
-	err := AttachWith(ctx, signals, stop, true, func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error) {
-		r, err := wait(ctx, stdout, stderr)
-		results <- r
-		return r, err
-	})
-	select {
-	case r := <-results:
-		return r, err
-	default:
-		return submit.Result{}, err
-	}
 }

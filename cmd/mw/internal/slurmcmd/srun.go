@@ -16,7 +16,6 @@ import (
 	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/slurm"
 	"github.com/mwqueue/mw/jobscript"
-	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -97,14 +96,13 @@ func submitStep(c *cli.Context, line srun.CommandLine) error {
 	if canceller.Task, err = create(c.Context, q, s); err != nil {
 		return err
 	}
-	var r submit.Result
 	if ctx := context.WithoutCancel(c.Context); key != nil {
-		r, err = foreground.Interact(ctx, signals, canceller, key, line.Has("pty"))
+		err = foreground.Interact(ctx, signals, canceller, key, line.Has("pty"))
 	} else {
-		r, err = foreground.Follow(ctx, signals, canceller)
+		err = foreground.Attach(ctx, signals, canceller, true)
 	}
-	if err != nil && r.Status == task.StatusFailed && r.Last.Exit != 0 { // Slurm reserves no exit codes.
-		return cmdline.Exit(r.Last.Exit)
+	if r := canceller.Result.Load(); err != nil && r != nil && r.Status == task.StatusFailed && r.Last.Exit != 0 {
+		return cmdline.Exit(r.Last.Exit) // Slurm reserves no exit codes.
 	}
 	return err
 }

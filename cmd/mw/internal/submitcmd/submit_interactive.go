@@ -32,7 +32,7 @@ func submitInteractive(c *cli.Context, client ops.Queue, signals chan os.Signal,
 	key := foreground.MakeInteractive(&spec)
 	canceller := &foreground.Canceller{Client: client, FetchDir: c.String("fetch")}
 	if canceller.Task, err = foreground.Submit(c.Context, client, spec); err == nil {
-		_, err = foreground.Interact(context.WithoutCancel(c.Context), signals, canceller, key, true)
+		err = foreground.Interact(context.WithoutCancel(c.Context), signals, canceller, key, true)
 	}
 	return err
 }
