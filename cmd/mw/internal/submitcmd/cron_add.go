@@ -107,7 +107,7 @@ func addSchedule(c *cli.Context) error {
 	if before != nil {
 		console.Notef("replaced the existing schedule: %s %s", strings.TrimSpace(before.Cron+" "+before.Zone), before.Command)
 	}
-	spec, _ := task.ParseSpec([]byte(schedule.Spec)) // parseSchedule has validated the spec.
+	spec := specOf(schedule)
 	hintLocalProgram(spec)
 	if err := warnUnavailableResources(c.Context, client, spec.Needs); err != nil {
 		return err
@@ -284,11 +284,9 @@ func reschedule(c *cli.Context, first cronArgs) error {
 // firstTaskFlag returns the name of a flag on the command line that configures the task rather than
 // the schedule, or "" if there is none.
 func firstTaskFlag(c *cli.Context) string {
-	others := cmdline.ServiceFlags()
 	for _, f := range scheduleFlags() {
 		name := f.Names()[0]
-		isOther := slices.ContainsFunc(others, func(o cli.Flag) bool { return o.Names()[0] == name })
-		if variable := "MW_CRON_ADD_" + cmdline.EnvName(name); !isOther && slices.ContainsFunc(f.Names(), c.IsSet) && os.Getenv(variable) == "" {
+		if variable := "MW_CRON_ADD_" + cmdline.EnvName(name); !cmdline.IsGlobal(f) && slices.ContainsFunc(f.Names(), c.IsSet) && os.Getenv(variable) == "" {
 			return name
 		}
 	}

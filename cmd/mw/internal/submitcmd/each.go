@@ -142,7 +142,7 @@ func runEach(c *cli.Context) error {
 	case err != nil:
 		return err
 	case c.Bool("dry-run"):
-		return printCommands(console.EscapeOnTerminal(c.App.Writer), spec, blocks, chosen)
+		return printCommands(console.EscapeOnTerminal(c.App.Writer), spec, submit.Elements{Values: blocks, Chosen: chosen})
 	}
 	return submitEach(c, signals, spec, submit.Elements{Values: blocks, Chosen: chosen}, recorder)
 }

@@ -97,15 +97,10 @@ func inZone(wall time.Time, zone *time.Location) (time.Time, error) {
 // timeText formats t in the local time zone, including the UTC offset.
 func timeText(t time.Time) string { return t.Local().Format("2006-01-02 15:04:05 -07:00") }
 
-// startText formats a start time and the time remaining until then.
-func startText(at, now time.Time) string {
-	return fmt.Sprintf("%s, in %s", timeText(at), console.FormatUntil(at, now))
-}
-
 // noteStart prints the start time of a newly submitted task if the task is delayed.
 func noteStart(spec task.Spec) {
 	now := time.Now()
 	if at := spec.Starts(now); at.After(now) {
-		console.Notef("starts at %s", startText(at, now))
+		console.Notef("starts at %s, in %s", timeText(at), console.FormatUntil(at, now))
 	}
 }

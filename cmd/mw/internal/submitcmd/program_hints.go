@@ -14,9 +14,6 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// envAssignment matches a single shell variable assignment, such as LR=1.
-var envAssignment = lazyregexp.New(`^[A-Za-z_]\w*=[\w./:=,@%+-]*$`)
-
 // programOf returns the first program of the spec's command, or "" if the spec has no command.
 func programOf(spec task.Spec) string {
 	if len(spec.Argv) > 0 {

@@ -24,14 +24,5 @@ func ReadCorrection(c *cli.Context, client ops.Queue, params map[string]string) 
 	if err != nil {
 		return nil, err
 	}
-	if err := w.resolveDependencies(c, client); err != nil {
-		return nil, err
-	}
-	if err := w.uploadInputs(c, client); err != nil {
-		return nil, err
-	}
-	for i, t := range w.tasks {
-		identifyDirectory(t.flags, &w.spec.Workflow.Plan[i].Spec)
-	}
-	return &w.spec, nil
+	return &w.spec, w.complete(c, client)
 }

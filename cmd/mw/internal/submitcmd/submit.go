@@ -343,7 +343,7 @@ func readProgram(c *cli.Context, spec *task.Spec, args []string) (err error) {
 	if program == fromStdin || !isLocal && strings.ContainsAny(program, " \t\n|&;<>()$`=") {
 		hint := "quote the whole command line as one string, or put -- before a program and its arguments"
 		switch {
-		case envAssignment().MatchString(program):
+		case plainAssignment().MatchString(program):
 			hint = "to set an environment variable, use --env " + console.Abbreviate(program, 60)
 		case strings.HasPrefix(args[1], "-") && args[1] != "--":
 			hint = "put flags before the command, or put -- before a program and its arguments"

@@ -2,18 +2,21 @@ package submitcmd
 
 import (
 	"bufio"
+	"cmp"
+	"encoding/json"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/jobscript"
+	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/taskfile"
@@ -81,11 +84,7 @@ func (t fileTask) resolved(format taskfile.Format, name string) taskfile.Task {
 		add("dir", t.typed.Dir)
 	}
 	if len(t.typed.Env) > 0 {
-		var pairs []string
-		for _, name := range slices.Sorted(maps.Keys(t.typed.Env)) {
-			pairs = append(pairs, name+"="+t.typed.Env[name])
-		}
-		add("env", pairs...)
+		add("env", view.EnvLines(t.typed, true)...)
 	}
 	if !t.typed.At.IsZero() {
 		add("at", t.typed.At.Format(time.RFC3339))
@@ -96,31 +95,17 @@ func (t fileTask) resolved(format taskfile.Format, name string) taskfile.Task {
 	return r
 }
 
-// printCommands prints the shell command line of each chosen array element. If chosen is nil, all
-// elements are chosen.
-func printCommands(to io.Writer, spec task.Spec, blocks [][]byte, chosen []array.Range) error {
+// printCommands prints the shell command line of each chosen array element.
+func printCommands(to io.Writer, spec task.Spec, e submit.Elements) error {
 	out := bufio.NewWriter(to)
-	position := 0
-	for _, block := range blocks {
-		values, err := array.ParseValues(block)
-		if err != nil {
-			return err
+	err := forEachElement(*spec.Array, e, func(position int, value json.RawMessage) error {
+		one, err := array.Fill(spec, position, value)
+		if err == nil {
+			_, err = fmt.Fprintln(out, shellLine(one))
 		}
-		for _, value := range values {
-			one, err := array.Fill(spec, position, value)
-			if err == nil && (chosen == nil || len(chosen) > 0 && chosen[0].First <= position) {
-				_, err = fmt.Fprintln(out, shellLine(one))
-			}
-			if err != nil {
-				return err
-			}
-			if len(chosen) > 0 && chosen[0].Last == position {
-				chosen = chosen[1:]
-			}
-			position++
-		}
-	}
-	return out.Flush()
+		return err
+	})
+	return cmp.Or(err, out.Flush())
 }
 
 // shellLine formats an element's command as a user would type it. Values are inlined in place of

@@ -161,10 +161,7 @@ func (s *batchScript) complete(c *cli.Context, spec *task.Spec, e submit.Element
 // completeJob sets the environment variables that sbatch would set, and prints notices about
 // differences from Slurm.
 func (s *batchScript) completeJob(c *cli.Context, spec *task.Spec, e submit.Elements) {
-	elements := 0
-	for _, r := range e.Chosen {
-		elements += r.Len()
-	}
+	elements := ops.Count(e.Chosen)
 	if spec.Array != nil {
 		elements = cmp.Or(elements, spec.Array.Count)
 	}

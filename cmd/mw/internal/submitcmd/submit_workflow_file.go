@@ -60,14 +60,8 @@ func submitFile(c *cli.Context) error {
 		return err
 	}
 	defer client.Close()
-	if err := w.resolveDependencies(c, client); err != nil {
+	if err := w.complete(c, client); err != nil {
 		return err
-	}
-	if err := w.uploadInputs(c, client); err != nil {
-		return err
-	}
-	for i, t := range w.tasks {
-		identifyDirectory(t.flags, &w.spec.Workflow.Plan[i].Spec)
 	}
 	if c.Bool("id-only") { // An older master cannot provide an ID.
 		w.spec = w.spec.WithRequires()

@@ -239,9 +239,10 @@ func hasDependencies(values []taskfile.Value) bool {
 	return slices.ContainsFunc(values, func(v taskfile.Value) bool { return option.Find(v.Field).Type == option.Tasks })
 }
 
-// resolveDependencies adds the dependencies on existing tasks to the workflow and its steps.
-func (w *workflowFile) resolveDependencies(c *cli.Context, client ops.Queue) error {
+// complete adds the dependencies on existing tasks, the inputs and the identities of the working directories.
+func (w *workflowFile) complete(c *cli.Context, client ops.Queue) error {
 	for i, t := range w.tasks {
+		identifyDirectory(t.flags, &w.spec.Workflow.Plan[i].Spec)
 		if !hasDependencies(t.Values) {
 			continue
 		}
@@ -249,10 +250,12 @@ func (w *workflowFile) resolveDependencies(c *cli.Context, client ops.Queue) err
 			return fileError(c, w.name, t.Task, err)
 		}
 	}
-	if !hasDependencies(w.file.Values) {
-		return nil
+	if hasDependencies(w.file.Values) {
+		if err := resolveDependencies(w.flags, client, &w.spec); err != nil {
+			return err
+		}
 	}
-	return resolveDependencies(w.flags, client, &w.spec)
+	return w.uploadInputs(c, client)
 }
 
 // print implements --dry-run.
