@@ -91,8 +91,7 @@ func request(c *cli.Context, client ops.Queue, action ops.Action, targets ops.Ta
 			console.Notef("%s has already finished", id)
 			code = max(code, 1)
 		case len(targets.IDs) > 1 && c.Context.Err() == nil:
-			console.Notef("%s", cmdline.ErrorText(err))
-			code = max(code, cmdline.ExitCode(err))
+			code = max(code, noteFailure(err))
 		case fatal == nil:
 			fatal = err
 		}

@@ -48,7 +48,7 @@ Examples:
 			if err := cmp.Or(cmdline.Positive(c, "attempt"), cmdline.CheckOutput(c)); err != nil {
 				return err
 			}
-			if c.NArg() == 1 && array.IsSelection(c.Args().First()) && !namesStep(c.Args().First()) {
+			if c.NArg() == 1 && namesElements(c.Args().First()) {
 				return forElements(c, func(e elementSelection) error { return e.files(c) })
 			}
 			ids, client, err := openTasks(c, 1)
@@ -204,3 +204,6 @@ func namesStep(arg string) bool {
 	_, _, isStep := cutStep(arg)
 	return isStep
 }
+
+// namesElements reports whether an argument selects array elements.
+func namesElements(arg string) bool { return array.IsSelection(arg) && !namesStep(arg) }

@@ -145,11 +145,11 @@ func (e elementSelection) results(c *cli.Context, format string) error {
 	}
 	var err error
 	switch format {
-	case "csv":
-		err = writeCells(csv.NewWriter(c.App.Writer), cellsOf(r.all(c.Context), c.Bool("usage")))
-	case "tsv":
+	case "csv", "tsv":
 		w := csv.NewWriter(c.App.Writer)
-		w.Comma = '\t'
+		if format == "tsv" {
+			w.Comma = '\t'
+		}
 		err = writeCells(w, cellsOf(r.all(c.Context), c.Bool("usage")))
 	case "table":
 		err = r.table(c)

@@ -2,6 +2,7 @@ package taskcmd
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +21,6 @@ import (
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/task/array"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 )
@@ -86,37 +86,27 @@ type selection struct {
 // array elements, run calls onElements once per array. Otherwise it calls onTasks once. onElements
 // may be nil.
 func (s selector) run(c *cli.Context, onElements func(elementSelection) error, onTasks func(ops.Queue, selection) error) error {
-	if onElements != nil && slices.ContainsFunc(c.Args().Slice(), func(arg string) bool {
-		_, _, isStep := cutStep(arg)
-		return array.IsSelection(arg) && !isStep
-	}) {
+	if onElements != nil && slices.ContainsFunc(c.Args().Slice(), namesElements) {
 		return forElements(c, onElements)
 	}
-	selected, client, err := s.open(c)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	return onTasks(client, selected)
-}
-
-// open connects to the queue and resolves the arguments or filters to tasks. The caller must close
-// the client.
-func (s selector) open(c *cli.Context) (selection, ops.Queue, error) {
 	if !hasFilters(c) {
 		most := 0
 		if s.singleID {
 			most = 1
 		}
 		ids, client, err := openTasks(c, most)
-		return selection{Targets: ops.Targets{IDs: ids}}, client, err
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		return onTasks(client, selection{Targets: ops.Targets{IDs: ids}})
 	}
 	if c.Args().Present() {
-		return selection{}, nil, cmdline.Usagef(c, "give IDs or filters, not both: unexpected argument %q", c.Args().First())
+		return cmdline.Usagef(c, "give IDs or filters, not both: unexpected argument %q", c.Args().First())
 	}
 	// An empty --name probably comes from an unset shell variable, and must not match every task.
 	if c.IsSet("name") && c.String("name") == "" {
-		return selection{}, nil, cmdline.Usagef(c, "--name is empty; use --all to match all tasks")
+		return cmdline.Usagef(c, "--name is empty; use --all to match all tasks")
 	}
 	allowed := s.states
 	if allowed == nil {
@@ -124,15 +114,16 @@ func (s selector) open(c *cli.Context) (selection, ops.Queue, error) {
 	}
 	q, err := parseFilters(c, allowed)
 	if err != nil {
-		return selection{}, nil, err
+		return err
 	}
 	if q.NoControl, q.Brief = true, true; len(q.States) == 0 {
 		q.States = s.defaultStates
 	}
 	client, err := connect.OpenClient(c)
 	if err != nil {
-		return selection{}, nil, err
+		return err
 	}
+	defer client.Close()
 	var selected selection
 	if err = s.filterOwner(c, &q); err == nil {
 		selected, err = match(c.Context, client, q)
@@ -143,29 +134,23 @@ func (s selector) open(c *cli.Context) (selection, ops.Queue, error) {
 			console.Notef("none of your tasks matches; these tasks belong to other owners")
 		}
 	}
-	if err != nil {
-		client.Close()
-		return selection{}, nil, err
-	}
-	if s.distinct && len(q.States) == 0 {
+	if err == nil && s.distinct && len(q.States) == 0 {
 		selected.IDs, err = client.Distinct(c.Context, q)
 	}
 	if err == nil && len(selected.IDs) == 0 {
 		err = s.checkNames(c, client, q)
 	}
 	if err != nil {
-		client.Close()
-		return selection{}, nil, err
+		return err
 	}
 	var answers io.Reader
 	if !c.Bool("yes") && term.IsTerminal(int(os.Stdin.Fd())) && term.IsTerminal(int(os.Stderr.Fd())) {
 		answers = os.Stdin
 	}
 	if err := s.confirm(c.Context, len(selected.IDs), answers); err != nil {
-		client.Close()
-		return selection{}, nil, err
+		return err
 	}
-	return selected, client, nil
+	return onTasks(client, selected)
 }
 
 // match returns the tasks that match a query.
@@ -356,12 +341,18 @@ func forEach(c *cli.Context, ids []task.ID, do func(task.ID) error) error {
 		if err != nil && c.Context.Err() != nil {
 			return err
 		}
-		if f, ok := errors.AsType[*cmdline.Failure](err); err != nil && !(ok && f.Err == nil) {
-			console.Notef("%s", cmdline.ErrorText(err))
-		}
-		if err != nil {
-			code = cmdline.ExitCode(err)
-		}
+		code = cmp.Or(noteFailure(err), code)
 	}
 	return cmdline.Exit(code)
+}
+
+// noteFailure prints an error that has not been printed yet, and returns its exit code. It returns 0 for nil.
+func noteFailure(err error) int {
+	if err == nil {
+		return 0
+	}
+	if f, ok := errors.AsType[*cmdline.Failure](err); !ok || f.Err != nil {
+		console.Notef("%s", cmdline.ErrorText(err))
+	}
+	return cmdline.ExitCode(err)
 }

@@ -127,20 +127,21 @@ func (w *dashboard) sheets() []top.Sheet {
 	wideWorker, wideQueue := worker, queue // variants that are hidden on narrow terminals
 	wideWorker.From, wideQueue.From = 100, 100
 	ended := []top.Column{id, {Title: "STATE", Most: 20}, {Title: "EXIT", Right: true, Rare: true}, {Title: "ENDED", Right: true}, {Title: "TOOK", Right: true, From: 90}, attempts, wideWorker, queue, errorColumn, command}
+	running, waiting, finished := w.taskActions()
 	return []top.Sheet{
 		topRunning: {
-			Name: "running", Empty: "No running tasks.", Sort: 2, Down: true, Actions: w.runningActions(),
+			Name: "running", Empty: "No running tasks.", Sort: 2, Down: true, Actions: running,
 			Columns: []top.Column{id, {Title: "STATE", Rare: true}, {Title: "TIME", Right: true}, {Title: "DONE", Right: true, Rare: true}, {Title: "PROGRESS", Rare: true, From: 120}, worker, wideQueue, attempts, command},
 		},
 		topWaiting: {
-			Name: "waiting", Empty: "No waiting tasks.", Actions: w.waitingActions(),
+			Name: "waiting", Empty: "No waiting tasks.", Actions: waiting,
 			Columns: []top.Column{id, {Title: "STATE", Most: 20}, {Title: "AGE", Right: true}, {Title: "PRIORITY", Right: true, Rare: true, From: 90}, attempts, queue, command},
 		},
 		topFailed: {
-			Name: "failed", Empty: "No recent failures.", Sort: 3, Actions: w.endedActions(), Columns: ended,
+			Name: "failed", Empty: "No recent failures.", Sort: 3, Actions: finished, Columns: ended,
 		},
 		topEnded: {
-			Name: "ended", Empty: "No recently finished tasks.", Sort: 3, Actions: w.endedActions(), Columns: ended,
+			Name: "ended", Empty: "No recently finished tasks.", Sort: 3, Actions: finished, Columns: ended,
 		},
 		topWorkers: {
 			Name: "workers", Empty: "No workers are registered. Start one with \"mw worker\".", Actions: w.workerActions(),

@@ -16,28 +16,14 @@ import (
 	"github.com/mwqueue/mw/top"
 )
 
-func (w *dashboard) runningActions() []top.Action {
-	return []top.Action{
-		{Key: top.KeyEnter, Help: "output", Page: true, Do: w.output, Open: w.open, To: topOpened},
-		{Key: "i", Help: "details", Page: true, Do: w.status},
-		{Key: "c", Help: "cancel", Ask: "Cancel %s?", Do: w.cancel},
-	}
-}
-
-func (w *dashboard) waitingActions() []top.Action {
-	return []top.Action{
-		{Key: top.KeyEnter, Help: "explain", Page: true, Do: w.why, Open: w.open, To: topOpened},
-		{Key: "i", Help: "details", Page: true, Do: w.status},
-		{Key: "c", Help: "cancel", Ask: "Cancel %s?", Do: w.cancel},
-	}
-}
-
-func (w *dashboard) endedActions() []top.Action {
-	return []top.Action{
-		{Key: top.KeyEnter, Help: "output", Page: true, Do: w.output, Open: w.open, To: topOpened},
-		{Key: "i", Help: "details", Page: true, Do: w.status},
-		{Key: "r", Help: "retry", Ask: "Retry %s?", Do: w.retry},
-	}
+// taskActions returns the actions of the tables of running, waiting and finished tasks.
+func (w *dashboard) taskActions() (running, waiting, finished []top.Action) {
+	output := top.Action{Key: top.KeyEnter, Help: "output", Page: true, Do: w.output, Open: w.open, To: topOpened}
+	why := top.Action{Key: top.KeyEnter, Help: "explain", Page: true, Do: w.why, Open: w.open, To: topOpened}
+	details := top.Action{Key: "i", Help: "details", Page: true, Do: w.status}
+	cancel := top.Action{Key: "c", Help: "cancel", Ask: "Cancel %s?", Do: w.cancel}
+	retry := top.Action{Key: "r", Help: "retry", Ask: "Retry %s?", Do: w.retry}
+	return []top.Action{output, details, cancel}, []top.Action{why, details, cancel}, []top.Action{output, details, retry}
 }
 
 func (w *dashboard) workerActions() []top.Action {

@@ -105,8 +105,7 @@ func waitAll(ctx context.Context, c *cli.Context, client ops.Queue, ids []task.I
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil && ctx.Err() == nil && several { // Report immediately: the other tasks may take hours.
-				console.Notef("%s", cmdline.ErrorText(err))
-				failed = cmdline.ExitCode(err)
+				failed = noteFailure(err)
 				return nil
 			}
 			if err != nil {

@@ -1,7 +1,7 @@
 package taskcmd
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -171,12 +171,7 @@ func showStepLogs(c *cli.Context, client ops.Queue, steps []ops.Step, out *logOu
 		if c.Context.Err() != nil {
 			return err
 		}
-		if f, ok := errors.AsType[*cmdline.Failure](err); err != nil && !(ok && f.Err == nil) {
-			console.Notef("%s", cmdline.ErrorText(err))
-		}
-		if err != nil {
-			code = cmdline.ExitCode(err)
-		}
+		code = cmp.Or(noteFailure(err), code)
 	}
 	return cmdline.Exit(code)
 }
