@@ -4,7 +4,6 @@ package daemon
 
 import (
 	"errors"
-	"fmt"
 	"net"
 	"syscall"
 	"time"
@@ -30,14 +29,17 @@ func CheckListen(c *cli.Context, addr, danger string) error {
 	if IsLoopback(host) {
 		return nil
 	}
+	risk := addr + " is reachable from other machines without TLS or authentication: " + danger
+	return RequireInsecure(c, "--listen ", risk, "listen on 127.0.0.1, or add --insecure on a trusted network")
+}
+
+// RequireInsecure prints a warning about a risk if --insecure is set. Otherwise it returns a usage error
+// that starts with the source of the setting.
+func RequireInsecure(c *cli.Context, source, risk, hint string) error {
 	if !c.Bool("insecure") {
-		return &cmdline.Failure{
-			Err:  fmt.Errorf("--listen %s is reachable from other machines without TLS or authentication: %s", addr, danger),
-			Code: cmdline.ExitUsage,
-			Hint: "listen on 127.0.0.1, or add --insecure on a trusted network",
-		}
+		return &cmdline.Failure{Err: errors.New(source + risk), Code: cmdline.ExitUsage, Hint: hint}
 	}
-	console.Notef("WARNING: %s is reachable from other machines without TLS or authentication: %s", addr, danger)
+	console.Notef("WARNING: %s", risk)
 	return nil
 }
 

@@ -76,10 +76,7 @@ func (s *settings) baseConfig() zkserver.Config {
 	least := max(minSegment, int64(s.MaxBuffer)+1<<20) // a segment must hold the largest request
 	if cfg.SegmentBytes = s.PreAllocBytes; s.PreAllocBytes > 0 && s.PreAllocBytes < least {
 		cfg.SegmentBytes = least
-		s.Warnings = append(s.Warnings, zoocfg.Warning{
-			File: s.from(), Key: "preAllocSize",
-			Text: fmt.Sprintf("is too small for the largest request; using log segments of %d KiB", least>>10),
-		})
+		s.warnf("preAllocSize", "is too small for the largest request; using log segments of %d KiB", least>>10)
 	}
 	if s.Given("maxCnxns") && s.MaxConns == 0 {
 		cfg.MaxConns = math.MaxInt32
@@ -158,15 +155,9 @@ func (s *settings) tlsConfig(c *cli.Context) (zkserver.TLS, error) {
 	if daemon.IsLoopback(host) || s.allowExposure("TLS at "+t.Listen, true) {
 		return t, nil
 	}
-	if !c.Bool("insecure") {
-		return t, &cmdline.Failure{
-			Err:  fmt.Errorf("%s is reachable from other machines and does not require client certificates: %s", t.Listen, danger),
-			Code: cmdline.ExitUsage,
-			Hint: "require client certificates with --tls-ca, or with ssl.trustStore.location and ssl.clientAuth=need; or add --insecure",
-		}
-	}
-	console.Notef("WARNING: %s is reachable from other machines and does not require client certificates: %s", t.Listen, danger)
-	return t, nil
+	const hint = "require client certificates with --tls-ca, or with ssl.trustStore.location and ssl.clientAuth=need; or add --insecure"
+	risk := t.Listen + " is reachable from other machines and does not require client certificates: " + danger
+	return t, daemon.RequireInsecure(c, "", risk, hint)
 }
 
 // tlsVersionRange returns the lowest and highest of the named TLS versions. Zero selects Go's

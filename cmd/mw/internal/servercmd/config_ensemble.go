@@ -126,7 +126,7 @@ func (s *settings) ensemble(c *cli.Context) (e zkserver.Ensemble, err error) {
 	for _, m := range s.Servers {
 		a := m.Addresses[0]
 		if len(m.Addresses) > 1 {
-			s.Warnings = append(s.Warnings, zoocfg.Warning{File: s.from(), Key: fmt.Sprintf("server.%d", m.ID), Text: "has several addresses; only the first is used"})
+			s.warnf(fmt.Sprintf("server.%d", m.ID), "has several addresses; only the first is used")
 		}
 		member := zkserver.Member{Number: m.ID, Address: joinPort(a.Host, a.Port), ElectionPort: a.ElectionPort, Observer: m.Observer}
 		if m.ClientPort != 0 {
@@ -181,9 +181,6 @@ func (s *settings) unreachable(ctx context.Context, self zoocfg.Server) bool {
 
 // warnAboutMembers adds warnings about likely mistakes in the member list.
 func (s *settings) warnAboutMembers() {
-	warn := func(key, format string, args ...any) {
-		s.Warnings = append(s.Warnings, zoocfg.Warning{File: s.from(), Key: key, Text: fmt.Sprintf(format, args...)})
-	}
 	voters, observer := 0, false
 	for _, m := range s.Servers {
 		if !m.Observer {
@@ -192,10 +189,10 @@ func (s *settings) warnAboutMembers() {
 		observer = observer || m.ID == s.id && m.Observer
 	}
 	if voters%2 == 0 && voters > 0 {
-		warn(fmt.Sprintf("%d voters", voters), "tolerate %d failures, the same as %d would; use an odd number", (voters-1)/2, voters-1)
+		s.warnf(fmt.Sprintf("%d voters", voters), "tolerate %d failures, the same as %d would; use an odd number", (voters-1)/2, voters-1)
 	}
 	if s.PeerType == "observer" && !observer {
-		warn("peerType", "is observer, but server.%d is not; the server line takes precedence, so add :observer to it", s.id)
+		s.warnf("peerType", "is observer, but server.%d is not; the server line takes precedence, so add :observer to it", s.id)
 	}
 }
 
@@ -209,12 +206,7 @@ func (s *settings) peerTLS(c *cli.Context) (t zkserver.PeerTLS, err error) {
 		Cert: p.KeyStore, Key: cmp.Or(c.String("peer-key"), p.KeyStore), CA: p.TrustStore,
 		AnyName: p.AnyName, TakePlain: p.Unify, DialPlain: !p.On,
 	}
-	for _, file := range []string{t.Cert, t.CA} {
-		if err := zoocfg.Store(file); err != nil {
-			return t, configError(err)
-		}
-	}
-	return t, nil
+	return t, configError(cmp.Or(zoocfg.Store(t.Cert), zoocfg.Store(t.CA)))
 }
 
 // peersAuthenticated reports whether all peers must present certificates.

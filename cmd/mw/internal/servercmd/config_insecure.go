@@ -1,6 +1,7 @@
 package servercmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -71,25 +72,12 @@ func (s *settings) checkListen(c *cli.Context, addr string) error {
 // checkConfiguredAddr is like checkListen, for an address that comes from a zoo.cfg key. The closed
 // parameter is a safe setting, which the error suggests as an alternative.
 func (s *settings) checkConfiguredAddr(c *cli.Context, host, key string, port int, closed string) error {
-	if daemon.IsLoopback(host) {
+	what := fmt.Sprintf("%s %d on %s", key, port, cmp.Or(host, "all addresses"))
+	if daemon.IsLoopback(host) || s.allowExposure(what, true) {
 		return nil
 	}
-	where := host
-	if host == "" {
-		where = "all addresses"
-	}
-	switch {
-	case s.allowExposure(fmt.Sprintf("%s %d on %s", key, port, where), true):
-		return nil
-	case !c.Bool("insecure"):
-		return &cmdline.Failure{
-			Err:  fmt.Errorf("%s: %s %d on %s is reachable from other machines without TLS or authentication: %s", s.from(), key, port, where, danger),
-			Code: cmdline.ExitUsage,
-			Hint: "set " + closed + ", or add --insecure on a trusted network",
-		}
-	}
-	console.Notef("WARNING: %s %d on %s is reachable from other machines without TLS or authentication: %s", key, port, where, danger)
-	return nil
+	risk := what + " is reachable from other machines without TLS or authentication: " + danger
+	return daemon.RequireInsecure(c, s.from()+": ", risk, "set "+closed+", or add --insecure on a trusted network")
 }
 
 func joinPort(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }

@@ -37,9 +37,7 @@ func (s *settings) jvmProperties() map[string]string {
 	vars := shellVariables{"ZOOCFGDIR": dir}
 	for _, name := range jvmScripts {
 		if err := vars.readScript(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			s.Warnings = append(s.Warnings, zoocfg.Warning{
-				File: s.name, Key: name, Text: fmt.Sprintf("was not fully read (%v): move any SASL settings to zoo.cfg", err),
-			})
+			s.warnf(name, "was not fully read (%v): move any SASL settings to zoo.cfg", err)
 		}
 	}
 	properties := map[string]string{}

@@ -1,6 +1,7 @@
 package servercmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -123,12 +124,7 @@ func (s *settings) check(c *cli.Context) error {
 	if err := s.Check(s.from()); err != nil {
 		return configError(err)
 	}
-	for _, file := range []string{s.TLS.KeyStore, s.TLS.TrustStore} {
-		if err := zoocfg.Store(file); err != nil {
-			return configError(err)
-		}
-	}
-	return nil
+	return configError(cmp.Or(zoocfg.Store(s.TLS.KeyStore), zoocfg.Store(s.TLS.TrustStore)))
 }
 
 // ownData reports whether the data directory comes from --data or mw's default, rather than from
@@ -149,6 +145,11 @@ func (s *settings) from() string {
 		return s.access.path
 	}
 	return "flags"
+}
+
+// warnf adds a warning about a key.
+func (s *settings) warnf(key, format string, args ...any) {
+	s.Warnings = append(s.Warnings, zoocfg.Warning{File: s.from(), Key: key, Text: fmt.Sprintf(format, args...)})
 }
 
 // warn prints the collected warnings, such as keys that have no effect.
@@ -190,7 +191,7 @@ func (s *settings) zooData() (string, error) {
 		return "", err
 	}
 	if logs != s.DataDir {
-		s.Warnings = append(s.Warnings, zoocfg.Warning{File: s.from(), Key: "dataLogDir", Text: "holds both the log and the snapshots, in " + dir + "; dataDir holds only myid"})
+		s.warnf("dataLogDir", "holds both the log and the snapshots, in %s; dataDir holds only myid", dir)
 	}
 	if err := s.checkDataLocation(dir); err != nil {
 		return "", err

@@ -113,13 +113,8 @@ func removeMembers(c *cli.Context, current membership) (*wire.ReconfigRequest, e
 	if err != nil {
 		return nil, err
 	}
-	left := 0
-	for _, one := range current.Members {
-		if one.Role != "observer" && !slices.Contains(leaving, one) {
-			left++
-		}
-	}
-	if left == 0 {
+	isRemainingVoter := func(m listedMember) bool { return m.Role != "observer" && !slices.Contains(leaving, m) }
+	if !slices.ContainsFunc(current.Members, isRemainingVoter) {
 		return nil, cmdline.Usagef(c, "the ensemble would have no voters left")
 	}
 	return &wire.ReconfigRequest{LeavingServers: []byte(strings.Join(c.Args().Slice(), ",")), CurConfigID: -1}, nil

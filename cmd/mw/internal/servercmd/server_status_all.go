@@ -105,17 +105,10 @@ func (all *serviceStatus) compare() {
 	for i := range all.Servers {
 		m := &all.Servers[i]
 		// Zxids from different epochs cannot be subtracted.
-		if at := position(m.serverStatus); m.serverStatus != nil && at>>32 == newest>>32 {
-			m.Behind = new(max(newest-at, 0))
+		if m.serverStatus != nil && m.position()>>32 == newest>>32 {
+			m.Behind = new(max(newest-m.position(), 0))
 		}
 	}
-}
-
-func position(st *serverStatus) int64 {
-	if st == nil {
-		return 0
-	}
-	return st.position()
 }
 
 // position returns the zxid as a number.
