@@ -1,6 +1,7 @@
 package jobscript
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -350,10 +351,7 @@ func parseSize(text string) (size, error) {
 	if err != nil || n < 0 || n > 1e12 || len(unit) > 1 {
 		return size{}, fmt.Errorf("%q: want a size such as 4G or, in megabytes, 4000", text)
 	}
-	if unit == "" {
-		unit = "M"
-	}
-	return size{n, unit}, nil
+	return size{n, cmp.Or(unit, "M")}, nil
 }
 
 func (s size) times(n int) size { return size{s.n * min(n, math.MaxInt/max(s.n, 1)), s.unit} }

@@ -117,9 +117,7 @@ func newView(s Sheet) *view {
 
 // set replaces the rows and keeps the selection.
 func (v *view) set(data Rows) {
-	for i := range v.widths {
-		v.widths[i] = 0
-	}
+	clear(v.widths)
 	for i := range data.All {
 		cells := slices.Clone(data.All[i].Cells)
 		for j := range cells {

@@ -352,7 +352,7 @@ func commandsReference() string {
 		}
 		usage := regexp.MustCompile(`\n +`).ReplaceAllString(c.UsageText, "\n")
 		fmt.Fprintf(&b, "\n## %s\n\n%s.\n\n```\n%s\n```\n", title, strings.ToUpper(c.Usage[:1])+c.Usage[1:], usage)
-		for _, group := range grouped(cmdline.OwnFlags(cmdline.VisibleFlags(c.Flags))) {
+		for _, group := range grouped(cmdline.OwnFlags(c.VisibleFlags())) {
 			b.WriteString("\n")
 			if group.Name != "" {
 				b.WriteString(group.Name + ":\n\n")

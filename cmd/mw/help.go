@@ -26,13 +26,11 @@ func helpCommand() *cli.Command {
 			if !c.Args().Present() {
 				return cli.ShowAppHelp(c)
 			}
-			at, commands := (*cli.Command)(nil), c.App.Commands
+			at := &cli.Command{Subcommands: c.App.Commands}
 			for _, name := range c.Args().Slice() {
-				i := slices.IndexFunc(commands, func(c *cli.Command) bool { return c.HasName(name) })
-				if i < 0 {
+				if at = at.Command(name); at == nil {
 					return cmdline.NoSuchCommand(strings.Join(c.Args().Slice(), " "))
 				}
-				at, commands = commands[i], commands[i].Subcommands
 			}
 			shown := *at
 			// urfave/cli adds --help only to the command that it runs, so add the flag here.

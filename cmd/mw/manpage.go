@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/cmd/mw/internal/completion"
 	"github.com/urfave/cli/v2"
 )
 
@@ -18,7 +17,7 @@ func writeManPages(app *cli.App, dir string) error {
 		return err
 	}
 	pages := map[string]string{"mw.1": appManPage(app)}
-	addManPages(pages, app.Commands)
+	addManPages(pages, app.VisibleCommands())
 	for name, page := range pages {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(page), 0o644); err != nil {
 			return err
@@ -28,9 +27,9 @@ func writeManPages(app *cli.App, dir string) error {
 }
 
 func addManPages(pages map[string]string, commands []*cli.Command) {
-	for _, c := range completion.VisibleCommands(commands) {
+	for _, c := range commands {
 		pages[manName(c)+".1"] = commandManPage(c)
-		addManPages(pages, c.Subcommands)
+		addManPages(pages, c.VisibleCommands())
 	}
 }
 
@@ -44,9 +43,9 @@ func appManPage(app *cli.App) string {
 	p.begin("mw", app.Usage, "mw [flags] COMMAND [flags] [arguments]")
 	p.section("Description")
 	p.text(aboutApp)
-	p.commands(app.Commands)
+	p.commands(app.VisibleCommands())
 	p.section("Flags")
-	p.flags(cmdline.VisibleFlags(app.Flags))
+	p.flags(app.VisibleFlags())
 	p.section("Notes")
 	p.text(appNotes)
 	return p.String()
@@ -57,8 +56,8 @@ func commandManPage(c *cli.Command) string {
 	p.begin(manName(c), c.Usage, c.UsageText)
 	p.section("Description")
 	p.text(c.Description)
-	p.commands(c.Subcommands)
-	flags := cmdline.VisibleFlags(c.Flags)
+	p.commands(c.VisibleCommands())
+	flags := c.VisibleFlags()
 	for _, group := range grouped(cmdline.OwnFlags(flags)) {
 		p.section(cmp.Or(group.Name, "Flags"))
 		p.flags(group.Flags)
@@ -119,7 +118,7 @@ func (p *manPage) commands(commands []*cli.Command) {
 		return
 	}
 	p.section("Commands")
-	for _, c := range completion.VisibleCommands(commands) {
+	for _, c := range commands {
 		fmt.Fprintf(p, ".TP\n\\fB%s\\fR(1)\n%s\n", roff(manName(c)), roff(c.Usage))
 	}
 }

@@ -42,15 +42,6 @@ func TakesValue(flags []cli.Flag, name string) bool {
 	return ok && f.TakesValue()
 }
 
-func VisibleFlags(flags []cli.Flag) (shown []cli.Flag) {
-	for _, f := range flags {
-		if v, ok := f.(cli.VisibleFlag); !ok || v.IsVisible() {
-			shown = append(shown, f)
-		}
-	}
-	return shown
-}
-
 func OwnFlags(flags []cli.Flag) []cli.Flag {
 	return slices.DeleteFunc(slices.Clone(flags), IsGlobal)
 }

@@ -3,8 +3,6 @@ package cmdline
 import (
 	"strings"
 
-	"github.com/mwqueue/mw/internal/policy/option"
-	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
 
@@ -31,17 +29,4 @@ func ReadPairs(c *cli.Context, flag string) (pairs map[string]string, err error)
 		pairs[k] = v
 	}
 	return pairs, nil
-}
-
-// ParseAmounts converts the result of ReadPairs into resource amounts.
-func ParseAmounts(c *cli.Context, flag string, pairs map[string]string) (amounts task.Amounts, err error) {
-	for name, text := range pairs {
-		if amounts == nil {
-			amounts = make(task.Amounts)
-		}
-		if amounts[name], err = option.ParseAmount(name, text); err != nil {
-			return nil, Usagef(c, "--%s: %v", flag, err)
-		}
-	}
-	return amounts, nil
 }

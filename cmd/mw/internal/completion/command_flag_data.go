@@ -2,7 +2,6 @@
 package completion
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -22,25 +21,21 @@ type Command struct {
 
 // Commands returns the completion data for mw itself and for every command that is not hidden.
 func Commands(app *cli.App) []Command {
-	all := []Command{{commands: VisibleCommands(app.Commands), flags: typedFlags(app.Flags)}}
+	all := []Command{{commands: app.VisibleCommands(), flags: typedFlags(app.VisibleFlags())}}
 	var add func(prefix string, commands []*cli.Command)
 	add = func(prefix string, commands []*cli.Command) {
-		for _, c := range VisibleCommands(commands) {
-			t := Command{path: prefix + c.Name, usage: c.Usage, commands: VisibleCommands(c.Subcommands), flags: typedFlags(c.Flags)}
+		for _, c := range commands {
+			t := Command{path: prefix + c.Name, usage: c.Usage, commands: c.VisibleCommands(), flags: typedFlags(c.VisibleFlags())}
 			t.ArgSyntax = cmdline.ParseUsage(t.path, c.UsageText)
 			if c.Name == "help" {
 				t.Words = CommandNames(all[0].commands)
 			}
 			all = append(all, t)
-			add(t.path+" ", c.Subcommands)
+			add(t.path+" ", t.commands)
 		}
 	}
-	add("", app.Commands)
+	add("", app.VisibleCommands())
 	return all
-}
-
-func VisibleCommands(commands []*cli.Command) []*cli.Command {
-	return slices.DeleteFunc(slices.Clone(commands), func(c *cli.Command) bool { return c.Hidden })
 }
 
 func CommandNames(commands []*cli.Command) (names []string) {
@@ -60,7 +55,7 @@ type typedFlag struct {
 }
 
 func typedFlags(flags []cli.Flag) (all []typedFlag) {
-	for _, f := range cmdline.VisibleFlags(flags) {
+	for _, f := range flags {
 		names, usage, _ := strings.Cut(cmdline.FlagHelp(f), "\t")
 		t := typedFlag{usage: inBrief(usage), repeats: strings.Contains(usage, "repeatable")}
 		for name := range strings.FieldsSeq(names) {

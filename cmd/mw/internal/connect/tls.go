@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -79,11 +80,7 @@ func (f PEMFiles) config() (*tls.Config, error) {
 	if f.Cert == "" {
 		return cfg, nil
 	}
-	key := f.key
-	if key == "" {
-		key = f.Cert
-	}
-	pair, err := certs.ReadKeyPair(f.Cert, key)
+	pair, err := certs.ReadKeyPair(f.Cert, cmp.Or(f.key, f.Cert))
 	cfg.Certificates = []tls.Certificate{pair}
 	return cfg, err
 }

@@ -2,6 +2,7 @@ package console
 
 import (
 	"bytes"
+	"cmp"
 	"io"
 	"os"
 
@@ -44,9 +45,7 @@ func withLineWriters(stdout, stderr io.Writer, stderrFile *os.File, write func(s
 	}
 	err := write(lines(stdout, os.Stdout), lines(stderr, stderrFile))
 	for _, l := range all {
-		if flushed := l.Flush(); err == nil {
-			err = flushed
-		}
+		err = cmp.Or(err, l.Flush())
 	}
 	return err
 }

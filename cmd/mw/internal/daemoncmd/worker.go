@@ -18,6 +18,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
+	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
@@ -300,8 +301,11 @@ func readOffers(c *cli.Context) (offers task.Amounts, gpus []string, err error) 
 			gpus = gpus[:0]
 		}
 	}
-	if offers, err = cmdline.ParseAmounts(c, flag, pairs); err != nil {
-		return nil, nil, err
+	offers = make(task.Amounts)
+	for name, text := range pairs {
+		if offers[name], err = option.ParseAmount(name, text); err != nil {
+			return nil, nil, cmdline.Usagef(c, "--%s: %v", flag, err)
+		}
 	}
 	if _, ok := offers[task.CPUs]; ok {
 		return nil, nil, cmdline.Usagef(c, "cpus cannot be set with --offer; use --slots")

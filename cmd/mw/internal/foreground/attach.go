@@ -82,10 +82,7 @@ func AttachWith(ctx context.Context, signals chan os.Signal, stop *Canceller, st
 	if stdout.Broken || stderr.Broken {
 		return cmdline.Exit(128 + int(syscall.SIGPIPE))
 	}
-	if code := r.ExitCode(); code != 0 {
-		return cmdline.Exit(code)
-	}
-	return err
+	return cmp.Or(cmdline.Exit(r.ExitCode()), err)
 }
 
 // writeGrace is how long runUntilCancelled waits for pending writes after its context is cancelled.

@@ -207,10 +207,7 @@ func errorText(err error) string {
 }
 
 func failureText(r submit.Result) string {
-	if text := r.Explain(); text != "" {
-		return text
-	}
-	return fmt.Sprintf("%s exited %d", r.ID, r.ExitCode())
+	return cmp.Or(r.Explain(), fmt.Sprintf("%s exited %d", r.ID, r.ExitCode()))
 }
 
 // Wait waits for all tasks and returns the combined exit code. If a signal cancelled ctx, Wait

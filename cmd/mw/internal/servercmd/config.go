@@ -131,9 +131,7 @@ func (s *settings) tlsConfig(c *cli.Context) (zkserver.TLS, error) {
 		return t, nil
 	}
 	t.Cert, t.Key, t.CA = s.TLS.KeyStore, c.String("tls-key"), s.TLS.TrustStore
-	if t.Key == "" {
-		t.Key = t.Cert
-	}
+	t.Key = cmp.Or(t.Key, t.Cert)
 	if t.Cert == "" {
 		return t, cmdline.Usagef(c, "--tls-listen needs --tls-cert")
 	}

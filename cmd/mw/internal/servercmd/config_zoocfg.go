@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -174,10 +175,7 @@ func configError(err error) error {
 // zooData returns the data directory of a server whose configuration has the dataDir key. mw uses
 // its own subdirectory, so that Apache ZooKeeper's version-2 directory stays untouched.
 func (s *settings) zooData() (string, error) {
-	logs := s.DataLogDir
-	if logs == "" {
-		logs = s.DataDir
-	}
+	logs := cmp.Or(s.DataLogDir, s.DataDir)
 	if s.NoCreate {
 		for _, dir := range []string{s.DataDir, logs} {
 			if _, err := os.Stat(dir); err != nil {
@@ -249,15 +247,9 @@ func (s *settings) checkDataLocation(dir string) error {
 // hasApacheData reports whether a version-2 directory contains snapshots or logs.
 func hasApacheData(dir string) bool {
 	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return false
-	}
-	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), "snapshot.") || strings.HasPrefix(e.Name(), "log.") {
-			return true
-		}
-	}
-	return false
+	return err == nil && slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		return strings.HasPrefix(e.Name(), "snapshot.") || strings.HasPrefix(e.Name(), "log.")
+	})
 }
 
 func importHint(data, logs, dir string) string {

@@ -79,10 +79,7 @@ func submitLines(ctx context.Context, c *cli.Context, client ops.Queue, spec tas
 				err = errors.Join(err, writeErr)
 			}
 		}
-		if err == nil {
-			err = batch.err
-		}
-		if err != nil {
+		if err = cmp.Or(err, batch.err); err != nil {
 			hint := `"mw ps" lists their tasks`
 			if errors.Is(err, submit.ErrFull) {
 				hint = cmdline.HintFor(err)

@@ -1,6 +1,7 @@
 package taskcmd
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"iter"
@@ -142,10 +143,7 @@ func readSince(text string, follow bool, now time.Time) (submit.Cursor, error) {
 
 // eventSubject returns the task ID or worker that an event refers to.
 func eventSubject(e submit.Event) string {
-	if e.Task != "" {
-		return string(e.Task)
-	}
-	return e.Worker
+	return cmp.Or(string(e.Task), e.Worker)
 }
 
 // eventLine formats an event as one line, which fits in 80 columns if the names are short.

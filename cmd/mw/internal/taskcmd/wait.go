@@ -2,6 +2,7 @@ package taskcmd
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -116,9 +117,7 @@ func waitAll(ctx context.Context, c *cli.Context, client ops.Queue, ids []task.I
 				console.Notef("%s", text)
 			}
 			foreground.NoteWarning(r)
-			if taskCode := r.ExitCode(); taskCode != 0 {
-				code = taskCode
-			}
+			code = cmp.Or(r.ExitCode(), code)
 			awaited := r
 			awaited.ID = id // r may be the result of a retry
 			left.End(awaited)

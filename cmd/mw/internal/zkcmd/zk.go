@@ -3,6 +3,7 @@
 package zkcmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -86,13 +87,7 @@ func runZK(c *cli.Context) error {
 // zkExit returns the result of "mw zk": err or the context's cancellation cause if there is one,
 // and otherwise an error that makes mw exit with the given code.
 func zkExit(c *cli.Context, code int, err error) error {
-	if err == nil {
-		err = context.Cause(c.Context)
-	}
-	if err != nil {
-		return err
-	}
-	return cmdline.Exit(code)
+	return cmp.Or(err, context.Cause(c.Context), cmdline.Exit(code))
 }
 
 // interactZK runs the shell interactively on this process's terminal.
