@@ -86,12 +86,6 @@ func splitNames(texts []string) (names []string) {
 	return names
 }
 
-// A frame is one task on the stack of the depth-first search in checkCycles.
-type frame struct {
-	task int
-	next int // index of the next dependency to visit
-}
-
 // checkCycles returns an error if the tasks have a dependency cycle.
 func checkCycles(tasks []Task) error {
 	const (
@@ -100,28 +94,29 @@ func checkCycles(tasks []Task) error {
 		visited
 	)
 	state := make([]int, len(tasks))
-	for i := range tasks {
-		if state[i] != unseen {
-			continue
+	var stack []string // the names of the tasks that are being visited
+	var visit func(l Link) error
+	visit = func(l Link) error {
+		t := &tasks[l.Task]
+		switch state[l.Task] {
+		case visited:
+			return nil
+		case visiting:
+			cycle := stack[slices.Index(stack, t.Name):]
+			return l.At.errorf("dependency cycle: %s, so none of these tasks could ever start", cycleText(cycle))
 		}
-		state[i] = visiting
-		for stack := []frame{{task: i}}; len(stack) > 0; {
-			at := &stack[len(stack)-1]
-			if at.next == len(tasks[at.task].After) {
-				state[at.task] = visited
-				stack = stack[:len(stack)-1]
-				continue
+		state[l.Task], stack = visiting, append(stack, t.Name)
+		for _, next := range t.After {
+			if err := visit(next); err != nil {
+				return err
 			}
-			l := tasks[at.task].After[at.next]
-			at.next++
-			switch state[l.Task] {
-			case unseen:
-				state[l.Task] = visiting
-				stack = append(stack, frame{task: l.Task})
-			case visiting:
-				from := slices.IndexFunc(stack, func(s frame) bool { return s.task == l.Task })
-				return l.At.errorf("dependency cycle: %s, so none of these tasks could ever start", cycleText(tasks, stack[from:]))
-			}
+		}
+		state[l.Task], stack = visited, stack[:len(stack)-1]
+		return nil
+	}
+	for i := range tasks {
+		if err := visit(Link{Task: i}); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -129,17 +124,12 @@ func checkCycles(tasks []Task) error {
 
 // cycleText formats a dependency cycle, for example "a after b after a". It lists at most ten
 // tasks.
-func cycleText(tasks []Task, cycle []frame) string {
-	first := tasks[cycle[0].task].Name
+func cycleText(cycle []string) string {
 	if len(cycle) == 1 {
-		return first + " comes after itself"
+		return cycle[0] + " comes after itself"
 	}
-	var names []string
-	for _, s := range cycle[:min(len(cycle), 10)] {
-		names = append(names, tasks[s.task].Name)
+	if len(cycle) > 10 {
+		cycle = append(cycle[:10:10], "…")
 	}
-	if len(cycle) > len(names) {
-		names = append(names, "…")
-	}
-	return strings.Join(append(names, first), " after ")
+	return strings.Join(cycle, " after ") + " after " + cycle[0]
 }
