@@ -12,7 +12,7 @@ type Options struct {
 	values map[string][]string // by long name
 }
 
-type option struct {
+type optionSyntax struct {
 	name       string
 	spellings  []string // long names, and at most one letter
 	takesValue bool
@@ -24,11 +24,11 @@ type option struct {
 // The syntax parameter lists the options, separated by white space. An entry such as "jobs|job|j="
 // has the option's name, its other spellings, and a final = if the option takes a value.
 func ParseOptions(syntax string, args []string) (Options, error) {
-	var known []option
+	var known []optionSyntax
 	for entry := range strings.FieldsSeq(syntax + " help usage version|V") {
 		names, takesValue := strings.CutSuffix(entry, "=")
 		spellings := strings.Split(names, "|")
-		known = append(known, option{spellings[0], spellings, takesValue})
+		known = append(known, optionSyntax{spellings[0], spellings, takesValue})
 	}
 	o := Options{values: make(map[string][]string)}
 	for args = slices.Clone(args); len(args) > 0; {
@@ -67,8 +67,8 @@ func ParseOptions(syntax string, args []string) (Options, error) {
 	return o, nil
 }
 
-func findOption(known []option, name string, isLong bool) (option, error) {
-	var matches []option
+func findOption(known []optionSyntax, name string, isLong bool) (optionSyntax, error) {
+	var matches []optionSyntax
 	for _, o := range known {
 		if slices.Contains(o.spellings, name) && isLong == (len(name) > 1) {
 			return o, nil
@@ -81,11 +81,11 @@ func findOption(known []option, name string, isLong bool) (option, error) {
 	case len(matches) == 1:
 		return matches[0], nil
 	case len(matches) > 1:
-		return option{}, fmt.Errorf("option '--%s' is ambiguous: it could be --%s or --%s", name, matches[0].name, matches[1].name)
+		return optionSyntax{}, fmt.Errorf("option '--%s' is ambiguous: it could be --%s or --%s", name, matches[0].name, matches[1].name)
 	case isLong:
-		return option{}, fmt.Errorf("unknown or unsupported option '--%.40s'", name)
+		return optionSyntax{}, fmt.Errorf("unknown or unsupported option '--%.40s'", name)
 	}
-	return option{}, fmt.Errorf("unknown or unsupported option '-%s'", name)
+	return optionSyntax{}, fmt.Errorf("unknown or unsupported option '-%s'", name)
 }
 
 // Has reports whether an option was given.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/internal/syntax/units"
 	"github.com/mwqueue/mw/jobscript"
@@ -91,24 +92,7 @@ func (s *Submission) elementCount() int {
 // apply stores one flag of "mw submit" in the submission. Package jobscript has checked most values.
 func (s *Submission) apply(f jobscript.Flag, now time.Time) (err error) {
 	spec := &s.Spec
-	duration := func(to *task.Duration) error {
-		d, err := time.ParseDuration(f.Value)
-		*to = task.Duration(d)
-		return err
-	}
 	switch f.Name {
-	case "name":
-		spec.Name = f.Value
-	case "dir":
-		spec.Dir = f.Value
-	case "constraint":
-		spec.Constraint = f.Value
-	case "hold":
-		spec.Held = true
-	case "exclusive":
-		spec.Exclusive = true
-	case "at-most-once":
-		spec.AtMostOnce = true
 	case "on-success":
 		spec.OnSuccess = &task.Spec{Shell: f.Value}
 	case "on-failure":
@@ -117,14 +101,6 @@ func (s *Submission) apply(f jobscript.Flag, now time.Time) (err error) {
 		if f.Value != task.DefaultQueue {
 			spec.Queue = f.Value
 		}
-	case "nodes":
-		spec.Nodes, err = strconv.Atoi(f.Value)
-	case "priority":
-		spec.Priority, err = strconv.Atoi(f.Value)
-	case "timeout":
-		err = duration(&spec.Timeout)
-	case "in":
-		err = duration(&spec.Delay)
 	case "at":
 		if spec.At, err = ParseTime(f.Value, now, true); !spec.At.After(now) {
 			spec.At = time.Time{}
@@ -140,16 +116,29 @@ func (s *Submission) apply(f jobscript.Flag, now time.Time) (err error) {
 	case "need":
 		name, amount, _ := strings.Cut(f.Value, "=")
 		err = s.need(name, amount)
-	case "after":
-		err = s.depend(f.Value, task.After{If: task.IfDone})
-	case "after-any":
-		err = s.depend(f.Value, task.After{If: task.IfAny})
-	case "after-failed":
-		err = s.depend(f.Value, task.After{If: task.IfFailed})
-	case "after-each":
-		err = s.depend(f.Value, task.After{If: task.IfDone, Each: task.EachElement})
 	default:
-		err = fmt.Errorf("sbatch cannot apply the flag --%s", f.Name)
+		err = s.applyOption(f.Name, f.Value)
+	}
+	return err
+}
+
+// applyOption applies a flag for which sbatch has no rules of its own.
+func (s *Submission) applyOption(name, text string) (err error) {
+	var value any = text
+	switch o := option.Find(name); o.Type {
+	case "":
+		return fmt.Errorf("sbatch cannot apply the flag --%s", name)
+	case option.Tasks:
+		return s.depend(text, o.After)
+	case option.Switch:
+		value = true
+	case option.Number:
+		value, err = strconv.Atoi(text)
+	case option.Duration:
+		value, err = time.ParseDuration(text)
+	}
+	if err == nil {
+		s.Spec, err = option.Parse(option.Input{Command: s.Spec, Values: map[string]any{name: value}})
 	}
 	return err
 }

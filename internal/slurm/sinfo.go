@@ -206,16 +206,7 @@ func (s Sinfo) Format(c Cluster, now time.Time) string {
 			}
 		}
 	}
-	var b strings.Builder
-	header := !s.options.Has("noheader")
-	if header && s.options.Has("long") {
-		fmt.Fprintln(&b, now.Format("Mon Jan 02 15:04:05 2006"))
-	}
-	if header && s.options.Has("clusters") {
-		fmt.Fprintln(&b, "CLUSTER:", ClusterName)
-	}
-	writeTable(&b, s.widened(rows), rows, header)
-	return b.String()
+	return formatTable(s.options, s.widened(rows), rows, now)
 }
 
 func (s Sinfo) omits(n Node) bool {
@@ -314,8 +305,8 @@ func sinfoFields() []field[nodeGroup] {
 	}
 }
 
-// settingText formats a time limit of a partition.
-func settingText(d task.Duration, format func(time.Duration) string, unset string) string {
+// settingText formats a time limit of a partition or job.
+func settingText[D ~int64](d D, format func(time.Duration) string, unset string) string {
 	if d == 0 {
 		return unset
 	}

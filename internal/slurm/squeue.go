@@ -100,16 +100,7 @@ func (q Squeue) Format(jobs []Job, now time.Time) string {
 		}
 	}
 	slices.SortFunc(rows, q.compare)
-	var b strings.Builder
-	header := !q.options.Has("noheader")
-	if header && q.options.Has("long") {
-		fmt.Fprintln(&b, now.Format("Mon Jan 02 15:04:05 2006"))
-	}
-	if header && q.options.Has("clusters") {
-		fmt.Fprintln(&b, "CLUSTER:", ClusterName)
-	}
-	writeTable(&b, q.columns, rows, header)
-	return b.String()
+	return formatTable(q.options, q.columns, rows, now)
 }
 
 func (q Squeue) compare(a, b jobAt) int {

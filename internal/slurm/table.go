@@ -1,10 +1,12 @@
 package slurm
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 )
@@ -78,8 +80,9 @@ func cutWidth(text string) (width int, rest string) {
 	return min(width, maxWidth), rest
 }
 
-// writeTable writes the rows, after a header line if one is wanted.
-func writeTable[R any](b *strings.Builder, columns []column[R], rows []R, header bool) {
+// formatTable returns the output of squeue or sinfo.
+func formatTable[R any](o Options, columns []column[R], rows []R, now time.Time) string {
+	var b strings.Builder
 	line := func(isHeader bool, text func(column[R]) string) {
 		for _, c := range columns {
 			if c.value != nil {
@@ -93,12 +96,19 @@ func writeTable[R any](b *strings.Builder, columns []column[R], rows []R, header
 		}
 		b.WriteByte('\n')
 	}
-	if header {
+	if !o.Has("noheader") {
+		if o.Has("long") {
+			fmt.Fprintln(&b, now.Format("Mon Jan 02 15:04:05 2006"))
+		}
+		if o.Has("clusters") {
+			fmt.Fprintln(&b, "CLUSTER:", ClusterName)
+		}
 		line(true, func(c column[R]) string { return c.header })
 	}
 	for _, row := range rows {
 		line(false, func(c column[R]) string { return c.value(row) })
 	}
+	return b.String()
 }
 
 // fit pads or truncates text to a width, unless the width is 0. The mark ends a truncated text.
@@ -127,8 +137,5 @@ func constant[R any](text string) func(R) string { return func(R) string { retur
 
 // orNull returns Slurm's text for a missing value if the text is empty.
 func orNull(text string) string {
-	if text == "" {
-		return "(null)"
-	}
-	return text
+	return cmp.Or(text, "(null)")
 }

@@ -42,10 +42,7 @@ func cpuDuration(d time.Duration) string {
 
 // limitText formats a time limit, of which 0 means none.
 func limitText(d time.Duration, format func(time.Duration) string) string {
-	if d == 0 {
-		return "UNLIMITED"
-	}
-	return format(d)
+	return settingText(d, format, "UNLIMITED")
 }
 
 var (
