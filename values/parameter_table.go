@@ -7,6 +7,7 @@ import (
 	"iter"
 	"math"
 	"math/bits"
+	"slices"
 
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -107,17 +108,9 @@ func tooMany(n string) error {
 
 // listTable returns a table with one unnamed column that holds values.
 func listTable(name string, values []string) *Table {
-	return &Table{Columns: []string{""}, name: name, count: len(values), start: func() rowIter {
-		rest := values
-		return func() ([]string, error) {
-			if len(rest) == 0 {
-				return nil, io.EOF
-			}
-			row := rest[:1:1]
-			rest = rest[1:]
-			return row, nil
-		}
-	}}
+	t := FromRows([]string{""}, slices.Collect(slices.Chunk(values, 1)))
+	t.name = name
+	return t
 }
 
 // FromRows returns a table with the given rows. If no column has a name, a row may have fewer values
