@@ -6,13 +6,14 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/ops/children"
 	"github.com/mwqueue/mw/internal/policy/parent"
+	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
 type noReuseKey struct{}
 
 // WithoutReuse returns a handler's context with which every attempt submits new child tasks, instead of getting the
-// children of an earlier attempt. It has no effect on a child with its own [Key].
+// children of an earlier attempt. It also sends its messages again. It has no effect on a child with its own [Key].
 func WithoutReuse(ctx context.Context) context.Context {
 	return context.WithValue(ctx, noReuseKey{}, true)
 }
@@ -30,8 +31,24 @@ func (c *Client) submitter(ctx context.Context) (children.Submitter[ops.Ref], tr
 			return o.Failed(), err
 		},
 	}
+	if s.Parent == nil {
+		return s, t
+	}
+	s.Find = t.TaskWithKey
+	s.Reused = func(id task.ID) {
+		c.log.Warn().Str("task", string(id)).Msg("reusing a child of an earlier attempt; to run it again, use WithoutReuse")
+	}
 	if _, isDirect := t.(directTransport); isDirect {
 		s.Unverified = func(warning string) { c.coordinator.Log.Warn().Msg(warning) }
 	}
 	return s, t
+}
+
+// wait waits for a task or a workflow, unless the order key of the calling handler blocks it.
+func (c *Client) wait(ctx context.Context, r ops.Ref) (submit.Result, error) {
+	via := c.transportOf(ctx, r)
+	if err := children.CheckWait(ctx, parent.From(ctx), via, r.ID); err != nil {
+		return submit.Result{}, err
+	}
+	return via.Wait(ctx, r)
 }

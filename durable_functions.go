@@ -100,6 +100,7 @@ func Receive[T any](ctx context.Context, topic string, timeout time.Duration) (T
 
 // Send stores a value as JSON for one [Receive] of a task, which need not have started. The key is an optional
 // idempotency key within the task and the topic. The error matches [ErrEnded] if the task has finished.
+// In a handler, the default key keeps a later attempt from sending the same message again.
 func (c *Client) Send(ctx context.Context, id, topic string, value any, key string) error {
 	to, err := task.ParseID(id)
 	m := durable.Message{Topic: topic, Key: key}
@@ -107,7 +108,8 @@ func (c *Client) Send(ctx context.Context, id, topic string, value any, key stri
 		m.Value, err = json.Marshal(value)
 	}
 	if err == nil {
-		err = c.lookups(ctx).Send(ctx, to, m)
+		sender, _ := c.submitter(ctx)
+		err = sender.Send(ctx, c.lookups(ctx), to, m)
 	}
 	if err != nil {
 		return fmt.Errorf("mw: send: %w", err)

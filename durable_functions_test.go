@@ -234,6 +234,39 @@ func TestDurableStepsHaveSeparateChildren(t *testing.T) {
 	}, func(d *durableTest) { d.expect(time.Minute, "[true]") })
 }
 
+func TestWaitForAChildWithTheSameOrderKeyFails(t *testing.T) {
+	testDurable(t, func(d *durableTest, ctx context.Context) (refused []any) {
+		child, flow := mw.Define[mw.None, string]("child"), mw.NewWorkflow("flow")
+		child.Step(flow, "step", mw.None{}, mw.OrderKey("k"))
+		_, same := orPanic(child.Submit(ctx, d.Client(), mw.None{}, mw.OrderKey("k"))).Wait(ctx)
+		_, other := orPanic(child.Submit(ctx, d.Client(), mw.None{}, mw.OrderKey("other"), mw.Expire(time.Second))).Wait(ctx)
+		for _, err := range []error{same, orPanic(flow.Submit(ctx, d.Client())).Wait(ctx), other} {
+			refused = append(refused, strings.Contains(fmt.Sprint(err), "would deadlock"))
+		}
+		return refused
+	}, func(d *durableTest) { d.expect(time.Minute, "[true true false]") }, mw.OrderKey("k"))
+}
+
+func TestLongDurableReplayRepeatsNoMessageOrFailedChild(t *testing.T) {
+	c := newAPICluster(t)
+	direct := c.open(mw.ClientConfig{Coordinator: c.servers})
+	for name, clients := range map[string][2]*mw.Client{"direct": {direct, direct}, "http": {c.login("alice", auth.User), c.login("w", auth.Worker)}} {
+		mux, runs := mw.NewMux(), new(atomic.Int32)
+		kind, child := mw.Define[mw.None, string](name), mw.Define[mw.None, string](name+"-child")
+		child.Do(mux, func(context.Context, mw.None) error { return fmt.Errorf("run %d", runs.Add(1)) })
+		kind.Handle(mux, func(ctx context.Context, _ mw.None) (string, error) {
+			orPanic(0, clients[1].Send(ctx, mw.FromContext(ctx).ID, "t", "m", ""))
+			_, err := orPanic(child.Submit(ctx, clients[1], mw.None{})).Wait(ctx)
+			if mw.FromContext(ctx).Attempt == 1 {
+				return "", err
+			}
+			return fmt.Sprintln(err, mw.Sleep(ctx, "nap", 100*time.Millisecond), received(ctx, 0), received(ctx, 0)), nil
+		})
+		c.work(clients[1], mux)
+		c.expect("run 2 <nil> m timeout")(orPanic(kind.Submit(ctx, clients[0], mw.None{}, mw.Retry(1, mw.Backoff{}))).Wait(ctx))
+	}
+}
+
 func TestDurableRefusalsFailTheTask(t *testing.T) {
 	for want, call := range map[string]func(context.Context){
 		"at-most-once task cannot sleep": func(ctx context.Context) { _ = mw.Sleep(ctx, "nap", time.Second) },

@@ -79,7 +79,7 @@ func (t *Task[A, R]) Wait(ctx context.Context) (result R, err error) {
 	if err := t.checkKind(ctx); err != nil {
 		return result, err
 	}
-	r, err := t.c.transportOf(ctx, t.ref).Wait(ctx, t.ref)
+	r, err := t.c.wait(ctx, t.ref)
 	if err != nil {
 		return result, fmt.Errorf("mw: %w", err)
 	}

@@ -44,7 +44,7 @@ func (r *WorkflowRun) ID() string { return string(r.ref.ID) }
 // Wait blocks until all steps have finished. If the workflow did not succeed, the error is a
 // [*TaskError] whose message names the step that is responsible.
 func (r *WorkflowRun) Wait(ctx context.Context) error {
-	result, err := r.c.transportOf(ctx, r.ref).Wait(ctx, r.ref)
+	result, err := r.c.wait(ctx, r.ref)
 	if err != nil {
 		return fmt.Errorf("mw: %w", err)
 	}

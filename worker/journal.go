@@ -17,7 +17,10 @@ func (h parentHost) NewJournal() *journal.Run {
 	a := h.attempt
 	isReplay := durable.IsReplay(&a.spec, a.number)
 	of := durable.Attempt{Task: a.task, Spec: &a.spec, Instance: a.instance, Fence: a.fence, Mask: a.mask, Blobs: h.w.blobs}
-	return journal.NewRun(journalStore{durable.NewWriter(of, !isReplay), &h.w.current}, isReplay)
+	of.IdempotencyKey = a.idempotencyKey()
+	run := journal.NewRun(journalStore{durable.NewWriter(of, !isReplay), &h.w.current}, isReplay)
+	run.Mask = a.mask.Bytes
+	return run
 }
 
 // A journalStore implements [journal.Store] in the worker's current session.
@@ -32,6 +35,14 @@ func (j journalStore) Load(ctx context.Context) (entries []journal.Entry, err er
 		return err
 	})
 	return entries, err
+}
+
+func (j journalStore) Peek(ctx context.Context) (p journal.Progress, err error) {
+	err = j.sessions.retry(ctx, func(s *coordinator.Session) error {
+		p, err = j.writer.Peek(ctx, s)
+		return err
+	})
+	return p, err
 }
 
 func (j journalStore) Apply(ctx context.Context, r journal.Request) (reply journal.Reply, err error) {

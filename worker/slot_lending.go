@@ -41,6 +41,7 @@ func (h parentHost) Identity() (parent.Adoption, string) {
 	a := h.attempt
 	return parent.Adoption{
 		Parent: a.displayID(), Depth: min(max(0, a.spec.Depth)+1, task.MaxDepth), Sealed: a.spec.Seal != "",
+		OrderKey: a.spec.OrderKey, Owner: a.spec.Owner,
 		First: a.unit == nil && a.number == 1, // An element's number does not count its lost attempts.
 	}, a.idempotencyKey()
 }

@@ -23,6 +23,10 @@ var (
 		Name: "loadJournal", Method: "POST", Path: "/v1/remote-workers/{name}/journal", Role: auth.Worker,
 		Summary: "Load a job's journal, and fence the earlier attempts",
 	}
+	PeekJournal = Call[Named[JournalRequest], journal.Progress]{
+		Name: "peekJournal", Method: "POST", Path: "/v1/remote-workers/{name}/origin", Role: auth.Worker,
+		Summary: "Read the origin of a job's journal, from which the keys of its children and messages are derived",
+	}
 	WriteEntry = Call[Named[EntryRequest], journal.Reply]{
 		Name: "writeEntry", Method: "POST", Path: "/v1/remote-workers/{name}/entries", Role: auth.Worker, MaxBody: MaxArrayBody,
 		Summary: "Store the result of a job's step, or perform its sleep or receive",

@@ -154,6 +154,7 @@ type Job struct {
 
 	TokenConfined bool   `json:"token_confined,omitempty" doc:"Whether the scope of the worker's token restricts the attempt token."`
 	Key           string `json:"key,omitempty" doc:"The idempotency key with which the task was submitted."`
+	OrderKey      string `json:"order_key,omitempty" doc:"The task's order key. The job must not wait for a task with that key."`
 
 	Depth   int        `json:"depth" doc:"The number of the task's ancestors."`
 	Retries int        `json:"retries,omitempty" doc:"The task's total number of retries."`

@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/internal/store/lookup"
@@ -56,6 +57,39 @@ func (d Direct) Send(ctx context.Context, id task.ID, m durable.Message) error {
 		return err
 	}
 	m.Key = cmp.Or(m.Key, rand.Text())
+	err := d.sendTo(ctx, id, m)
+	if errors.Is(err, submit.ErrNoTask) {
+		if id, err = d.ResumedAs(ctx, id); err == nil {
+			err = d.sendTo(ctx, id, m)
+		}
+	}
+	return err
+}
+
+// ResumedAs returns a task that has continued the journal of a deleted task. The error wraps [submit.ErrNoTask] if
+// there is none.
+func (d Direct) ResumedAs(ctx context.Context, id task.ID) (resumed task.ID, _ error) {
+	err := d.withSession(ctx, func(s *coordinator.Session) error {
+		root, err := durable.RetryRoot(ctx, s, id)
+		if err != nil {
+			return err
+		}
+		family, err := d.Retries().Whole(ctx, retries.Link{ID: cmp.Or(root, id)})
+		for _, run := range family {
+			if t, err := taskstore.Load(ctx, s, run.ID, taskstore.Parts{}); err != nil || t.Spec.Journal == id {
+				resumed = run.ID
+				return err
+			}
+		}
+		return cmp.Or(err, submit.ErrNoTask)
+	})
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", id, err)
+	}
+	return resumed, nil
+}
+
+func (d Direct) sendTo(ctx context.Context, id task.ID, m durable.Message) error {
 	return d.withSnapshot(ctx, id, func(s *coordinator.Session, t *taskstore.Snapshot) (err error) {
 		if t.Spec.Array != nil || t.Spec.AwaitsItems() || t.Spec.Workflow != nil || t.Spec.Control != "" {
 			return journal.Refusef("only a single task or a step of a workflow can receive messages")

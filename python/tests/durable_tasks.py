@@ -227,3 +227,50 @@ async def give_up(path: Path):
         except Declined:
             await mw.asleep("backoff", "1h")
     raise RuntimeError("gave up")
+
+
+@mw.task(retries=1, backoff="1ms")
+def unrelated_error(path: Path):
+    try:
+        mw.step("charge", fail_once, path, "charge")
+    except Declined:
+        mw.step("invoice", note, path, "invoice")
+        fail_once(path, "unrelated")
+
+
+@mw.task
+def failing_child(path: Path):
+    fail_once(path, "child")
+
+
+@mw.task
+def sleep_after_a_failed_child(path: Path):
+    error = failing_child.submit(path).exception()
+    mw.sleep("replay", "1h")
+    return error is not None
+
+
+@mw.task
+def resumed_parent(path: Path, other):
+    child.options(queue=mw.current_job().queue).submit(path).result()
+    mw.send(other, "inbox", "hello")
+    mw.step("ship", fail_once, path, "ship")
+
+
+@mw.task
+def wait_in_order(path: Path, key):
+    same_key = child.options(queue=key, order_key=key)
+    flow = mw.Workflow()
+    flow.add(same_key, path)
+    handle, errors = same_key.submit(path), []
+    for wait in handle.result, lambda: mw.gather([handle]), lambda: asyncio.run(handle.aresult()), flow.submit().result:
+        try:
+            wait()
+        except mw.Error as error:
+            errors.append("would deadlock" in str(error))
+    return [*errors, same_key.options(order_key=key + "-other").submit(path).result()]
+
+
+@mw.task(retries=1, backoff="1ms")
+def wait_for_a_blocker(path: Path, key):
+    failing_child.options(queue=key, order_key=key).submit(path).result()

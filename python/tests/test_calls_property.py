@@ -9,7 +9,7 @@ import warnings
 import call_shapes as shapes
 import numpy
 import pydantic
-from hypothesis import HealthCheck, given, seed, settings
+from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from hypothesis.extra import numpy as numpy_st
 from support import PATIENCE
@@ -58,7 +58,7 @@ def containers(items):
 
 
 VALUES = st.recursive(HASHABLE | OBJECTS, containers, max_leaves=5)
-SETTINGS = settings(database=None, deadline=None, suppress_health_check=list(HealthCheck))
+SETTINGS = settings(derandomize=True, database=None, deadline=None, suppress_health_check=list(HealthCheck))
 
 
 def describe(value):
@@ -83,7 +83,6 @@ def describe(value):
 def check_calls(examples, **options):
     outcomes = collections.Counter()
 
-    @seed(60)
     @settings(SETTINGS, max_examples=examples)
     @given(st.sampled_from(shapes.TASKS), st.lists(VALUES, max_size=3), st.dictionaries(NAMES, VALUES, max_size=2))
     def calls(task, args, kwargs):
@@ -103,13 +102,11 @@ def check_calls(examples, **options):
         else:
             assert describe(handle.result(PATIENCE)) == expected
 
-    @seed(60)
     @settings(SETTINGS, max_examples=examples)
     @given(st.sampled_from(shapes.ECHOES), VALUES)
     def values(echo, value):
         assert describe(echo.options(**options).submit(value).result(PATIENCE)) == describe(value)
 
-    @seed(60)
     @settings(SETTINGS, max_examples=examples // 5)
     @given(st.lists(VALUES, min_size=1, max_size=3))
     def workflows(items):
@@ -123,7 +120,6 @@ def check_calls(examples, **options):
 
 
 def test_default_mode_changes_a_value_only_with_a_warning(mw_inline):
-    @seed(60)
     @settings(SETTINGS, max_examples=300)
     @given(st.sampled_from(shapes.ECHOES), VALUES)
     def values(echo, value):

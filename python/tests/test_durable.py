@@ -169,6 +169,35 @@ def test_a_replay_repeats_neither_children_nor_messages(client, path):
     assert (reader.result(PATIENCE), effects(path)) == (["hello", "timeout"], ["child", "child"])
 
 
+def test_an_unrelated_error_does_not_repeat_a_caught_step(client, path):
+    tasks.unrelated_error.submit(path).result(PATIENCE)
+    assert effects(path) == ["charge", "invoice", "unrelated", "unrelated"]
+
+
+def test_a_suspension_does_not_repeat_a_failed_child(client, path):
+    skip_sleep(handle := tasks.sleep_after_a_failed_child.submit(path))
+    assert (handle.result(PATIENCE), effects(path)) == (True, ["child"])
+
+
+def test_a_resume_repeats_neither_children_nor_messages(mw_worker, queue, path):
+    mw_worker("durable_tasks", "-c1", "--pool=thread", f"--queue={queue}")
+    reader = tasks.read_later.options(queue=queue).submit(2)
+    first = tasks.resumed_parent.options(queue=queue).submit(path, reader.id)
+    assert "declined" in str(first.exception(PATIENCE))
+    resumed = tasks.resumed_parent.attach(run(find_mw(), "resume", first.id).strip())
+    resumed.result(PATIENCE)
+    assert "reusing the child" in resumed.logs("stderr")
+    skip_sleep(reader)
+    assert (reader.result(PATIENCE), effects(path)) == (["hello", "timeout"], ["child", "ship", "ship"])
+
+
+def test_children_with_order_keys_do_not_deadlock(mw_worker, queue, path):
+    mw_worker("durable_tasks", "-c1", "--pool=thread", f"--queue={queue}")
+    handle = tasks.wait_in_order.options(queue=queue, order_key=queue).submit(path.with_suffix(".other"), queue)
+    assert handle.result(PATIENCE) == [True, True, True, True, "child"]
+    assert "declined" in str(tasks.wait_for_a_blocker.options(queue=queue).submit(path, queue).exception(PATIENCE))
+
+
 def test_misuse(client):
     for case, message in {
         "nested": "inside the step 'outer'",

@@ -31,6 +31,11 @@ func (c *Client) LoadJournal(ctx context.Context, instance, job string) ([]journ
 	return l.Entries, err
 }
 
+// PeekJournal returns the progress of the journal of a remote worker's job.
+func (c *Client) PeekJournal(ctx context.Context, instance, job string) (journal.Progress, error) {
+	return call(ctx, c, api.PeekJournal, named(instance, api.JournalRequest{Job: job}))
+}
+
 // WriteEntry performs one step, sleep or receive of a remote worker's job.
 func (c *Client) WriteEntry(ctx context.Context, instance, job string, r journal.Request) (journal.Reply, error) {
 	in := api.EntryRequest{Job: job, Key: r.Key, Failure: r.Failure, Value: r.Value, Seconds: r.Seconds}

@@ -373,10 +373,14 @@ func (j *job) startRecord() []byte {
 	return jsonfields.KeepUnknown[array.Assignment](j.data, array.Assignment{Assignment: a, Owed: owed}.Encode())
 }
 
+func (w *Worker) idempotencyKey(j *job) string {
+	return attempts.IdempotencyKey(attempts.TreeID(w.tasks), j.runID(), j.spec.Key)
+}
+
 func (w *Worker) describe(j *job, now time.Time) api.Job {
 	s := &j.spec
 	out := api.Job{
-		ID: j.String(), Task: j.id(), After: j.after, Attempt: j.ordinal(), Fence: j.fence, IdempotencyKey: attempts.IdempotencyKey(attempts.TreeID(w.tasks), j.runID(), s.Key),
+		ID: j.String(), Task: j.id(), After: j.after, Attempt: j.ordinal(), Fence: j.fence, IdempotencyKey: w.idempotencyKey(j), OrderKey: s.OrderKey,
 		Handler: s.Handler, Payload: s.Payload, Name: s.Name, Queue: s.QueueName(), Owner: s.Owner, Env: s.Env, Secrets: j.secrets, Labels: s.Labels,
 		CPUs: int(s.Needs[task.CPUs]), Workflow: s.StepOf, Step: s.Step, ScheduledAt: s.ScheduledAt, Timeout: time.Duration(s.Timeout).Seconds(),
 		Depth: max(0, s.Depth), Retries: s.Retries, Ended: j.ended, Key: caller.UnscopedKey(s.Key), Replay: durable.IsReplay(&j.spec, j.attempt),

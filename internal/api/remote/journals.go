@@ -24,6 +24,15 @@ func (w *Worker) LoadJournal(ctx context.Context, job string) (l journal.Listing
 	return l, w.caller.Reserve(size)
 }
 
+// PeekJournal returns the progress of a job's journal.
+func (w *Worker) PeekJournal(ctx context.Context, job string) (journal.Progress, error) {
+	writer, err := w.journalOf(ctx, job)
+	if err != nil {
+		return journal.Progress{}, err
+	}
+	return writer.Peek(ctx, w.s)
+}
+
 // WriteEntry performs one step, sleep or receive of a job. It is idempotent.
 func (w *Worker) WriteEntry(ctx context.Context, in api.EntryRequest) (reply journal.Reply, err error) {
 	writer, err := w.journalOf(ctx, in.Job)
@@ -49,6 +58,7 @@ func (w *Worker) journalOf(ctx context.Context, id string) (*durable.Writer, err
 		return nil, journal.Refusef("%v", j.fault)
 	}
 	a := durable.Attempt{Task: j.task, Spec: &j.spec, Instance: w.instance, Fence: j.fence, Mask: j.newMask(), Blobs: w.blobs}
+	a.IdempotencyKey = w.idempotencyKey(j)
 	return durable.NewWriter(a, false), nil
 }
 

@@ -51,6 +51,7 @@ func (j *Job) Report(part float64, text string) { j.progress.Store(new(task.NewP
 // Identity implements [parent.Host].
 func (j *Job) Identity() (parent.Adoption, string) {
 	a := parent.Adoption{Parent: j.Task, Depth: min(j.Depth+1, task.MaxDepth), First: j.Attempt == 1 && j.Index == nil}
+	a.OrderKey, a.Owner = j.OrderKey, j.Owner
 	if j.Index != nil {
 		a.Parent += task.ID("." + strconv.Itoa(*j.Index))
 	}

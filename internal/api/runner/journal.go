@@ -26,6 +26,14 @@ func (s journalStore) Load(ctx context.Context) (entries []journal.Entry, err er
 	return entries, err
 }
 
+func (s journalStore) Peek(ctx context.Context) (p journal.Progress, err error) {
+	err = s.insist(ctx, func() error {
+		p, err = s.job.worker.Client.PeekJournal(ctx, s.job.Instance, s.job.ID)
+		return err
+	})
+	return p, err
+}
+
 func (s journalStore) Apply(ctx context.Context, r journal.Request) (reply journal.Reply, err error) {
 	err = s.insist(ctx, func() error {
 		reply, err = s.job.worker.Client.WriteEntry(ctx, s.job.Instance, s.job.ID, r)

@@ -3,10 +3,13 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/store/durable"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
 )
 
 func (s *Server) routeJournals() {
@@ -27,6 +30,13 @@ func (s *Server) routeJournals() {
 		}
 		return w.LoadJournal(ctx, in.Body.Job)
 	})
+	handle(s, api.PeekJournal, func(c *call, ctx context.Context, in api.Named[api.JournalRequest]) (journal.Progress, error) {
+		w, err := s.remoteWorkers.Open(ctx, c.asWorker(), in.Name, api.JobReport{ID: in.Body.Job})
+		if err != nil {
+			return journal.Progress{}, err
+		}
+		return w.PeekJournal(ctx, in.Body.Job)
+	})
 	handle(s, api.WriteEntry, func(c *call, ctx context.Context, in api.Named[api.EntryRequest]) (journal.Reply, error) {
 		w, err := s.remoteWorkers.Open(ctx, c.asWorker(), in.Name, api.JobReport{ID: in.Body.Job})
 		if err != nil {
@@ -34,4 +44,16 @@ func (s *Server) routeJournals() {
 		}
 		return w.WriteEntry(ctx, in.Body)
 	})
+}
+
+// checkTarget returns an error unless the caller owns a request's task. It redirects a message for a deleted task to
+// the task that has resumed it, so that all further checks apply to the recipient.
+func (c *call) checkTarget(ctx context.Context, in any) error {
+	err := c.checkOwner(ctx, in.(interface{ TaskID() task.ID }).TaskID())
+	if message, ok := in.(*api.MessageQuery); ok && errors.Is(err, submit.ErrNoTask) {
+		if message.ID, err = c.queue.ResumedAs(ctx, message.ID); err == nil {
+			err = c.checkOwner(ctx, message.ID)
+		}
+	}
+	return err
 }

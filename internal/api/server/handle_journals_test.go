@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -61,4 +63,23 @@ func TestRemoteJournal(t *testing.T) {
 	w.report(second, `"outcome":"done"`)
 	f.expect(204, "", "alice", messages, `{"topic":"t","value":"yes","key":"k"}`)
 	f.expect(409, "finished", "alice", messages, `{"topic":"t"}`)
+}
+
+func TestMessageFollowsTheResumeOfADeletedTask(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	w, first := f.runningJob()
+	w.entry(first, 200, `"done":true`, `"kind":"step","name":"a"`)
+	w.report(first, `"outcome":"failed"`)
+	alice, route := f.client("alice"), " /v1/tasks/"+first.Task.Short()
+	must(alice.Wait(t.Context(), ops.Ref{ID: first.Task}))
+	must(alice.Resume(t.Context(), first.Task, retries.Changes{}))
+	second := w.next()
+	f.expect(204, "", "alice", "DELETE"+route, "")
+	f.expect(404, "", "alice", "GET"+route, "")
+
+	f.expect(403, "", "bob", "POST"+route+"/messages", `{"topic":"t","value":"no"}`)
+	f.expect(204, "", "alice", "POST"+route+"/messages", `{"topic":"t","value":"yes"}`)
+	w.entry(second, 200, `"value":"yes"`, `"kind":"receive","name":"t"`)
+	f.expect(200, first.IdempotencyKey, "worker", w.route("origin"), `{"job":"`+second.ID+`"}`)
 }

@@ -61,6 +61,7 @@ var samples = map[string]sample{
 	"getJournal":           {target: "new suspended"},
 	"wakeTask":             {target: "new suspended"},
 	"sendMessage":          {target: "new held", body: `{"topic":"a"}`},
+	"peekJournal":          {body: `{"job":"JOB"}`},
 	"loadJournal":          {body: `{"job":"JOB"}`},
 	"writeEntry":           {body: `{"job":"JOB","kind":"step","name":"a","n":1}`},
 	"cancelTask":           {target: "new held"},

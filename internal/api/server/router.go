@@ -217,7 +217,7 @@ func (c *call) admit(ctx context.Context, route api.Route, in any) error {
 	if route.Own {
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
-		if err := c.checkOwner(ctx, in.(interface{ TaskID() task.ID }).TaskID()); err != nil {
+		if err := c.checkTarget(ctx, in); err != nil {
 			return err
 		}
 	}

@@ -229,6 +229,7 @@ export interface Job {
   "key"?: string;
   "labels"?: Record<string, string>;
   "name"?: string;
+  "order_key"?: string;
   "owner"?: string;
   "payload"?: any;
   "queue": string;
@@ -1059,6 +1060,7 @@ export interface JournalEntry {
   "at"?: string;
   "blob"?: string;
   "bytes"?: number;
+  "command"?: string;
   "done": boolean;
   "error"?: string;
   "failed"?: boolean;
@@ -1078,11 +1080,17 @@ export interface JournalListing {
   "unread_topics"?: Array<string>;
 }
 
+export interface JournalProgress {
+  "origin"?: string;
+  "waiting"?: boolean;
+}
+
 export interface JournalReply {
   "at"?: string;
   "awaits"?: string;
   "blob"?: string;
   "bytes"?: number;
+  "command"?: string;
   "done": boolean;
   "error"?: string;
   "failed"?: boolean;

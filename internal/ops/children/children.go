@@ -36,7 +36,11 @@ type Submitter[R any] struct {
 	// Failed reports whether a task has finished without success, counting its retries.
 	Failed func(context.Context, task.ID) (bool, error)
 
-	// Reused, if set, is called for each returned child of an earlier attempt. Calls may be concurrent.
+	// Find returns the task with an idempotency key.
+	Find func(context.Context, string) (task.ID, error)
+
+	// Reused, if set, is called for each returned child of an earlier attempt, except after a suspension.
+	// Calls may be concurrent.
 	Reused func(task.ID)
 
 	// Unverified is set by a client without a token. It receives a warning if a child would get other secrets
@@ -52,14 +56,14 @@ func (c Submitter[R]) Submit(ctx context.Context, spec task.Spec, e submit.Eleme
 	if c.Parent == nil {
 		return create(spec)
 	}
-	specs, first, err := c.adopt([]task.Spec{spec}, e)
+	specs, a, err := c.adopt(ctx, []task.Spec{spec}, e)
 	if err != nil {
 		return ref, err
 	}
-	if spec.Key != "" || first {
+	if spec.Key != "" || a.First {
 		return create(specs[0])
 	}
-	return c.findOrCreate(ctx, specs[0], create)
+	return c.findOrCreate(ctx, specs[0], a.Woken, create)
 }
 
 // SubmitMany is like Submit, for independent tasks. It returns one entry per spec, even after an error.
@@ -68,11 +72,11 @@ func (c Submitter[R]) SubmitMany(ctx context.Context, specs []task.Spec, createA
 		return createAll(specs)
 	}
 	refs := make([]R, len(specs))
-	adopted, first, err := c.adopt(specs, submit.Elements{})
+	adopted, a, err := c.adopt(ctx, specs, submit.Elements{})
 	if err != nil {
 		return refs, err
 	}
-	if first || slices.ContainsFunc(specs, func(s task.Spec) bool { return s.Key != "" }) {
+	if a.First || slices.ContainsFunc(specs, func(s task.Spec) bool { return s.Key != "" }) {
 		return createAll(adopted)
 	}
 	// A batch must match an earlier batch entirely, but an earlier attempt may have stopped anywhere.
@@ -83,7 +87,7 @@ func (c Submitter[R]) SubmitMany(ctx context.Context, specs []task.Spec, createA
 	}
 	for i := 0; i < len(adopted) && creating.Err() == nil; i++ {
 		g.Go(func() (err error) {
-			refs[i], err = c.findOrCreate(ctx, adopted[i], create)
+			refs[i], err = c.findOrCreate(ctx, adopted[i], a.Woken, create)
 			return err
 		})
 	}
@@ -94,7 +98,7 @@ func (c Submitter[R]) SubmitMany(ctx context.Context, specs []task.Spec, createA
 }
 
 // adopt returns copies of the specs that name their parent. If no spec has a key, each gets a key.
-func (c Submitter[R]) adopt(specs []task.Spec, e submit.Elements) (adopted []task.Spec, first bool, err error) {
+func (c Submitter[R]) adopt(ctx context.Context, specs []task.Spec, e submit.Elements) (adopted []task.Spec, a parent.Adoption, err error) {
 	var digests []string
 	if !c.NoReuse && !slices.ContainsFunc(specs, func(s task.Spec) bool { return s.Key != "" }) {
 		elements := sha256.New()
@@ -110,9 +114,9 @@ func (c Submitter[R]) adopt(specs []task.Spec, e submit.Elements) (adopted []tas
 			digests = append(digests, task.DigestSpec(spec.Encode())+suffix)
 		}
 	}
-	a, err := c.Parent.Adopt(digests)
+	a, err = c.Parent.Adopt(ctx, digests)
 	if err != nil {
-		return nil, false, fmt.Errorf("ask the worker for the keys of this task's children: %w", err)
+		return nil, a, fmt.Errorf("ask the worker for the keys of this task's children: %w", err)
 	}
 	if a.Sealed && c.Unverified != nil && slices.ContainsFunc(specs, usesSecrets) {
 		c.Unverified(unverifiedWarning)
@@ -123,12 +127,14 @@ func (c Submitter[R]) adopt(specs []task.Spec, e submit.Elements) (adopted []tas
 			adopted[i].Key = a.Keys[i]
 		}
 	}
-	return adopted, a.First || c.NoReuse, nil
+	a.First = a.First || c.NoReuse
+	return adopted, a, nil
 }
 
 // findOrCreate follows a child's series of keys until a key is unused, or matches a child that has not failed.
-func (c Submitter[R]) findOrCreate(ctx context.Context, spec task.Spec, create func(task.Spec) (R, error)) (R, error) {
-	for ; ; spec.Key = uuid.NewSHA1(uuid.Nil, []byte(spec.Key)).String() {
+// A woken parent has already acted on the last child of the series, so it gets that child in any state.
+func (c Submitter[R]) findOrCreate(ctx context.Context, spec task.Spec, isWoken bool, create func(task.Spec) (R, error)) (R, error) {
+	for ; ; spec.Key = nextKey(spec.Key) {
 		ref, err := create(spec)
 		if errors.Is(err, submit.ErrNotStarted) { // An earlier attempt left a workflow incomplete.
 			continue
@@ -142,17 +148,30 @@ func (c Submitter[R]) findOrCreate(ctx context.Context, spec task.Spec, create f
 		}
 		blocksKey := spec.OrderKey != "" && !spec.OrderContinue // A new child would wait behind the failed child.
 		if !runsAtMostOnce(spec) && !blocksKey {
-			if failed, err := c.Failed(ctx, id); err != nil {
+			if replaced, err := c.isReplaced(ctx, id, spec.Key, isWoken); err != nil {
 				return ref, err
-			} else if failed {
+			} else if replaced {
 				continue
 			}
 		}
-		if c.Reused != nil {
+		if c.Reused != nil && !isWoken {
 			c.Reused(id)
 		}
 		return ref, nil
 	}
+}
+
+func nextKey(key string) string { return uuid.NewSHA1(uuid.Nil, []byte(key)).String() }
+
+// isReplaced reports whether the series continues after a child.
+func (c Submitter[R]) isReplaced(ctx context.Context, id task.ID, key string, isWoken bool) (bool, error) {
+	failed, err := c.Failed(ctx, id)
+	if err == nil && failed && isWoken {
+		if _, err = c.Find(ctx, nextKey(key)); errors.Is(err, submit.ErrNoTask) {
+			return false, nil
+		}
+	}
+	return failed, err
 }
 
 func runsAtMostOnce(spec task.Spec) bool {

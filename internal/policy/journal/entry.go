@@ -155,6 +155,8 @@ type Entry struct {
 	TimedOut bool      `json:"timed_out,omitempty"` // No message arrived before the deadline.
 	At       time.Time `json:"at,omitzero"`         // When the entry was last written, in server time.
 	Until    time.Time `json:"until,omitzero"`      // The deadline of a sleep or a receive, in server time.
+
+	Command string `json:"command,omitempty"` // A digest of the command of "mw step".
 }
 
 // IsDue reports whether the entry's deadline has passed at the given time.
@@ -168,12 +170,19 @@ type Listing struct {
 	UnreadTopics []string `json:"unread_topics,omitempty"` // Up to 10 topics of the unread messages.
 }
 
+// Progress describes the earlier runs of a durable function, so that an attempt can find their children and messages.
+type Progress struct {
+	Origin  string `json:"origin,omitempty"`  // The idempotency key of the task that wrote the first entry.
+	Waiting bool   `json:"waiting,omitempty"` // The last sleep or receive is not done, so the attempt is a replay up to it.
+}
+
 // A Request stores a step's outcome, or begins or continues a wait. It has no effect on an entry that is done.
 type Request struct {
 	Key
 	Failure
 	Value   []byte
 	Seconds *float64 // the duration of a sleep, or the optional timeout of a receive
+	Command string   // see [Entry]
 }
 
 // Check returns an error if the request is malformed.

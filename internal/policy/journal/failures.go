@@ -13,7 +13,7 @@ type trail struct {
 	Calls     int
 	Failures  []failedStep
 	Stored    int            // how many of the failures are in the journal
-	LastStep  int            // when a step last succeeded
+	LastStep  int            // when a step last succeeded, or a message was last received
 	LastWait  int            // when a sleep or a receive last ended
 	Succeeded map[string]int // the highest successful call of each step name
 }
@@ -30,15 +30,18 @@ func (t *trail) clone() trail {
 	return c
 }
 
-func (t *trail) complete(k Key) {
-	if k.Kind != Step {
+func (t *trail) complete(e Entry) {
+	if e.Kind != Step {
 		t.LastWait = t.Calls
+		if e.Kind == Receive && !e.TimedOut {
+			t.LastStep = t.Calls
+		}
 		return
 	}
 	if t.Succeeded == nil {
 		t.Succeeded = map[string]int{}
 	}
-	t.LastStep, t.Succeeded[k.Name] = t.Calls, max(k.N, t.Succeeded[k.Name])
+	t.LastStep, t.Succeeded[e.Name] = t.Calls, max(e.N, t.Succeeded[e.Name])
 }
 
 // An Ending describes how a function has failed.
@@ -65,13 +68,9 @@ func (t *trail) causes(end Ending) []failedStep {
 			named = f.At
 		}
 	}
-	since := max(t.LastStep, t.LastWait) // No stored progress depends on later failures.
-	switch {
-	case named >= 0, last >= since, end.Stopped:
-	case last >= t.LastStep: // A retry loop has given up after its last sleep.
+	since := max(t.LastStep, t.LastWait)                 // No stored progress depends on later failures.
+	if named < 0 && !end.Stopped && last >= t.LastStep { // A retry loop has given up after its last sleep.
 		named = last
-	default:
-		since = t.LastWait
 	}
 	return slices.DeleteFunc(slices.Clone(t.Failures), func(f failedStep) bool {
 		return wasRetried(f) || f.At != named && f.At < since

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// In a list of calls, "a" succeeds, "a!" fails with the error "a!", and "z" is a sleep.
+// In a list of calls, "a" succeeds, "a!" fails with the error "a!", "z" is a sleep, and "m" a message.
 func TestCausesOfAFailedAttempt(t *testing.T) {
 	for _, tt := range []struct {
 		calls string
@@ -15,7 +15,9 @@ func TestCausesOfAFailedAttempt(t *testing.T) {
 		{"a! b z", Ending{}, ""},
 		{"a! b z", Ending{Error: "order: a!"}, "step:a#1"},
 		{"a! b c!", Ending{}, "step:c#1"},
-		{"a! b z c! d", Ending{}, "step:c#1"},
+		{"a! b z c! d", Ending{}, ""},
+		{"a! b", Ending{Error: "unrelated"}, ""},
+		{"a! m", Ending{Error: "unrelated"}, ""},
 		{"a! b", Ending{Stopped: true}, ""},
 		{"a! b!", Ending{Error: "b!"}, "step:a#1 step:b#1"},
 		{"a! z a! z", Ending{}, "step:a#2"},
@@ -31,9 +33,11 @@ func TestCausesOfAFailedAttempt(t *testing.T) {
 			case fails:
 				r.Fail(key, call)
 			case name == "z":
-				r.state.Trail.complete(Key{Kind: Sleep})
+				r.state.Trail.complete(Entry{Key: Key{Kind: Sleep}})
+			case name == "m":
+				r.state.Trail.complete(Entry{Key: Key{Kind: Receive}})
 			default:
-				r.state.Trail.complete(key)
+				r.state.Trail.complete(Entry{Key: key})
 			}
 		}
 		var got []string

@@ -16,6 +16,7 @@ import (
 type Store interface {
 	Load(ctx context.Context) ([]Entry, error)
 	Apply(ctx context.Context, r Request) (Reply, error)
+	Peek(ctx context.Context) (Progress, error)
 }
 
 // A Halt is the reason why an attempt must end: a suspension, or a failure of its journal. It decides the attempt's
@@ -54,25 +55,56 @@ type State struct {
 	Masked bool // a step's result contained a secret
 }
 
-// A Run is the journal's state in one attempt. It is safe for concurrent use. Its methods return no errors other than
-// a [*Halt].
+// A Run is the journal's state in one attempt. It is safe for concurrent use. Steps and waits return no errors
+// other than a [*Halt].
 type Run struct {
+	// Mask, if set, removes the task's secrets from a command before [Run.Digest] hashes it.
+	Mask func([]byte) []byte
+
 	store Store
 
 	loading chan struct{} // capacity 1; held while the journal is loaded, or failures are stored
 	stored  map[Key]*Entry
 
-	mu    sync.Mutex
-	state State
+	mu       sync.Mutex
+	state    State
+	progress *Progress // nil until it is known
 }
 
 // NewRun returns the Run of an attempt. Unless isReplay is true, the journal is known to be empty.
 func NewRun(s Store, isReplay bool) *Run {
 	r := &Run{store: s, loading: make(chan struct{}, 1), state: State{Counts: map[string]int{}}}
 	if !isReplay {
-		r.stored = map[Key]*Entry{}
+		r.stored, r.progress = map[Key]*Entry{}, new(Progress)
 	}
 	return r
+}
+
+// Progress reads the progress of the earlier attempts once. Plain tasks call it too, so it never halts the attempt, and
+// the result is zero if the attempt cannot use a journal.
+func (r *Run) Progress(ctx context.Context) (Progress, error) {
+	r.mu.Lock()
+	known := r.progress
+	r.mu.Unlock()
+	if known != nil {
+		return *known, nil
+	}
+	p, err := r.store.Peek(ctx)
+	if err != nil && !errors.Is(err, ErrRefused) && !errors.Is(err, ErrStale) {
+		return p, err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.progress = &p
+	return p, nil
+}
+
+// Digest returns the value of [Entry].Command for a command line.
+func (r *Run) Digest(command []byte) string {
+	if r.Mask != nil {
+		command = r.Mask(command)
+	}
+	return Hash(string(command))[:8]
 }
 
 // Begin starts a step. If the entry is done, it has the stored result. If it has failed instead, the call fails as it
@@ -96,6 +128,11 @@ const finishGrace = 5 * time.Second
 
 // Finish stores a step's result, and returns it as every replay will.
 func (r *Run) Finish(ctx context.Context, key Key, value []byte) (Entry, error) {
+	return r.FinishCommand(ctx, key, value, "")
+}
+
+// FinishCommand is like [Run.Finish], but also stores the result of [Run.Digest].
+func (r *Run) FinishCommand(ctx context.Context, key Key, value []byte, digest string) (Entry, error) {
 	if err := CheckSize(len(value)); err != nil {
 		return Entry{}, r.Abort(key, err)
 	}
@@ -105,7 +142,7 @@ func (r *Run) Finish(ctx context.Context, key Key, value []byte) (Entry, error) 
 		_ = ctxtime.Sleep(patient, finishGrace)
 		cancel(context.Cause(ctx))
 	})()
-	return r.apply(patient, Request{Key: key, Value: value})
+	return r.apply(patient, Request{Key: key, Value: value, Command: digest})
 }
 
 // CheckSize returns an error if a value is too large.
@@ -183,7 +220,7 @@ func (r *Run) deliver(e Entry) Entry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.state.Masked = r.state.Masked || e.Masked
-	r.state.Trail.complete(e.Key)
+	r.state.Trail.complete(e)
 	return e
 }
 
@@ -196,6 +233,16 @@ func (r *Run) halt(h *Halt) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.state.Halt = cmp.Or(r.state.Halt, h)
+	return r.state.Halt
+}
+
+// Halt returns the reason why the attempt must end, or nil. A nil Run has none.
+func (r *Run) Halt() *Halt {
+	if r == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	return r.state.Halt
 }
 

@@ -2,6 +2,7 @@ package parent
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"net"
@@ -41,6 +42,8 @@ type server struct {
 	mu      sync.Mutex // held from a read until its response, so that Attempt.Save loses no request
 	unread  []byte     // an incomplete request
 	reclaim func()     // nil unless the connection has lent the slot
+
+	inStep bool // a suspension must wait for this connection's step; the attempt's lock protects it
 }
 
 // Serve serves a command's connection in the background until it closes or the attempt ends. It closes the file.
@@ -76,6 +79,7 @@ func (s *server) start(greeting string) {
 		delete(a.conns, s)
 		a.mu.Unlock()
 		s.setLending(false)
+		a.killIfHalted(false)
 	}()
 }
 
@@ -113,12 +117,15 @@ func (s *server) respond(line []byte) error {
 		return err
 	}
 	if r.Journal != nil {
-		return json.NewEncoder(s.conn).Encode(s.attempt.answer(r.Journal))
+		return json.NewEncoder(s.conn).Encode(s.answer(r.Journal))
 	}
 	if r.Lend != nil {
 		s.setLending(*r.Lend)
 	}
-	adoption, _ := s.attempt.Adopt(r.Digests) // An Attempt returns no errors.
+	adoption, err := s.attempt.Adopt(s.attempt.lifetime(), r.Digests)
+	if err != nil {
+		return err
+	}
 	return json.NewEncoder(s.conn).Encode(adoption)
 }
 
@@ -202,7 +209,7 @@ func (c *Conn) addWaits(n int) {
 }
 
 // Adopt implements [Parent].
-func (c *Conn) Adopt(digests []string) (a Adoption, err error) {
+func (c *Conn) Adopt(_ context.Context, digests []string) (a Adoption, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(digests) == 0 {

@@ -22,6 +22,7 @@ type savedConn struct {
 	FD      handover.FD
 	Unread  []byte
 	Lending bool
+	InStep  bool
 }
 
 // Save stops serving the attempt's connections and returns its state. It fails while a request is being served.
@@ -33,7 +34,7 @@ func (a *Attempt) Save(h *handover.Handover) (state State, ok bool) {
 			return state, false
 		}
 		h.OnAbort(s.mu.Unlock)
-		state.Conns = append(state.Conns, savedConn{h.Add(s.conn), s.unread, s.reclaim != nil})
+		state.Conns = append(state.Conns, savedConn{h.Add(s.conn), s.unread, s.reclaim != nil, s.inStep})
 	}
 	state.Counts, state.Journal = maps.Clone(a.counts), a.durable.run.State()
 	return state, true
@@ -50,7 +51,7 @@ func (a *Attempt) Restore(state State) error {
 		if err != nil {
 			return err
 		}
-		s := &server{attempt: a, conn: conn, unread: saved.Unread}
+		s := &server{attempt: a, conn: conn, unread: saved.Unread, inStep: saved.InStep}
 		s.setLending(saved.Lending)
 		s.start("")
 	}

@@ -37,6 +37,12 @@ func (a *Attempt) Journal() *journal.Run {
 	return a.durable.run
 }
 
+// lifetime returns a context that ends with the attempt.
+func (a *Attempt) lifetime() context.Context {
+	a.Journal()
+	return a.durable.live
+}
+
 // JournalState returns the state of the journal. It is zero for a nil Attempt, and if the journal is unused.
 func (a *Attempt) JournalState() journal.State {
 	if a == nil {
@@ -64,14 +70,24 @@ func (a *Attempt) KillOnHalt(command Killer) {
 	a.mu.Lock()
 	a.durable.command = command
 	a.mu.Unlock()
-	a.killIfHalted()
+	a.killIfHalted(false)
 }
 
-func (a *Attempt) killIfHalted() {
+// killIfHalted kills a halted command. Unless force is true, a suspension lets concurrent steps finish first.
+func (a *Attempt) killIfHalted(force bool) {
 	a.mu.Lock()
-	command, halt := a.durable.command, a.durable.run.State().Halt
+	command, halt := a.durable.command, a.durable.run.Halt()
+	isDue := command != nil && halt != nil && !a.ended
+	if isDue && halt.Awaits != "" && !force {
+		for s := range a.conns {
+			isDue = isDue && !s.inStep
+		}
+	}
+	if isDue {
+		a.durable.command = nil // One kill is enough.
+	}
 	a.mu.Unlock()
-	if command != nil && halt != nil {
+	if isDue {
 		command.Kill()
 	}
 }
@@ -81,12 +97,17 @@ func (a *Attempt) killIfHalted() {
 type JournalCall struct {
 	journal.Request
 	Abort string // if set, the attempt fails with this reason
+
+	CommandLine []byte
+	ReadsPipe   bool // The step may be waiting for a receive's output, so a suspension cannot wait for it.
 }
 
 // A JournalAnswer is the response to a [JournalCall].
 type JournalAnswer struct {
 	Entry *journal.Entry
 	Halt  *journal.Halt // The command is being killed.
+
+	OtherCommand bool // The entry holds the result of another command line.
 }
 
 // journalPrefix starts the line of a JournalCall, which may be as long as maxJournalCall.
@@ -95,9 +116,14 @@ const (
 	maxJournalCall = 2 * journal.MaxValue
 )
 
-func (a *Attempt) answer(c *JournalCall) JournalAnswer {
-	run := a.Journal()
-	ctx := a.durable.live
+func (s *server) answer(c *JournalCall) JournalAnswer {
+	a := s.attempt
+	run, ctx := a.Journal(), a.lifetime()
+	digest := run.Digest(c.CommandLine)
+	begins := c.Kind == journal.Step && c.N == 0 && !c.ReadsPipe
+	if begins {
+		s.setInStep(true)
+	}
 	var e journal.Entry
 	var err error
 	switch {
@@ -110,13 +136,18 @@ func (a *Attempt) answer(c *JournalCall) JournalAnswer {
 	case c.Error != "":
 		run.Fail(c.Key, c.Error)
 	default:
-		e, err = run.Finish(ctx, c.Key, c.Value)
+		e, err = run.FinishCommand(ctx, c.Key, c.Value, digest)
 	}
 	halt, halted := errors.AsType[*journal.Halt](err)
-	if halted {
-		a.killIfHalted()
-	}
-	return JournalAnswer{&e, halt}
+	s.setInStep(begins && !halted && !e.Done)
+	a.killIfHalted(c.Abort != "")
+	return JournalAnswer{&e, halt, e.Done && e.Command != "" && e.Command != digest}
+}
+
+func (s *server) setInStep(inStep bool) {
+	s.attempt.mu.Lock()
+	defer s.attempt.mu.Unlock()
+	s.inStep = inStep
 }
 
 // CallJournal performs a call on the worker.
@@ -149,10 +180,12 @@ type stepParent struct {
 	key string
 }
 
-func (p stepParent) Adopt(digests []string) (Adoption, error) {
+func (p stepParent) Adopt(ctx context.Context, digests []string) (Adoption, error) {
 	scoped := make([]string, len(digests))
 	for i, digest := range digests {
 		scoped[i] = journal.Hash(p.key + "/" + digest)
 	}
-	return p.Parent.Adopt(scoped)
+	a, err := p.Parent.Adopt(ctx, scoped)
+	a.Woken = false // A step that runs is not being replayed.
+	return a, err
 }

@@ -8,6 +8,7 @@
 package parent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -23,8 +24,8 @@ type Parent interface {
 	// Lend lends the attempt's slot until the caller calls reclaim. Calls may overlap.
 	Lend() (reclaim func())
 
-	// Adopt returns an idempotency key for each digest of a new child.
-	Adopt(digests []string) (Adoption, error)
+	// Adopt returns an idempotency key for each digest of a new child or message.
+	Adopt(ctx context.Context, digests []string) (Adoption, error)
 }
 
 // An Adoption describes the parent to its new children.
@@ -35,6 +36,10 @@ type Adoption struct {
 	Keys   []string `json:"keys"`  // empty if the attempt has too many children
 
 	Sealed bool `json:"sealed,omitempty"` // the parent was submitted with a token
+
+	Woken    bool   `json:"woken,omitempty"` // the attempt replays a durable function after a suspension
+	OrderKey string `json:"order_key,omitempty"`
+	Owner    string `json:"owner,omitempty"`
 }
 
 type contextKey struct{}
@@ -121,8 +126,17 @@ func (a *Attempt) setLendingLocked(lending bool) {
 }
 
 // Adopt implements [Parent]. Equal children get different keys, in the order of the calls.
-func (a *Attempt) Adopt(digests []string) (Adoption, error) {
+func (a *Attempt) Adopt(ctx context.Context, digests []string) (Adoption, error) {
 	adoption, identity := a.host.Identity()
+	if _, isWholeTask := adoption.Parent.Seq(); isWholeTask && len(digests) > 0 {
+		progress, err := a.Journal().Progress(ctx)
+		if err != nil {
+			return adoption, err
+		}
+		// A resumed function keeps the keys of its first task.
+		identity = cmp.Or(progress.Origin, identity)
+		adoption.First, adoption.Woken = adoption.First && progress.Origin == "", progress.Waiting
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.counts) >= maxDistinct {

@@ -103,7 +103,7 @@ func (w *Sweeper) measure(ctx context.Context, id task.ID) (idleJournal, error) 
 
 // evict marks the head first, so that a resumed task fails instead of repeating the deleted steps.
 func (w *Sweeper) evict(ctx context.Context, id task.ID, j idleJournal) error {
-	data := encode(head{Root: j.head.Root, Evicted: true})
+	data := encode(head{Root: j.head.Root, Evicted: true, Progress: j.head.Progress})
 	mark := coordinator.SetOp(journal.Path(id), data, j.version)
 	if j.version < 0 {
 		mark = coordinator.CreateOp(mark.Path(), data, coordinator.Persistent)

@@ -32,6 +32,13 @@ type head struct {
 	Bytes   int     `json:"bytes,omitempty"`
 	Holder  task.ID `json:"holder,omitempty"`  // the resumed task that last wrote the journal
 	Evicted bool    `json:"evicted,omitempty"` // see [Sweeper].MaxBytes
+	journal.Progress
+}
+
+// RetryRoot returns the [task.Spec].RetryRoot that is stored with a journal, which can outlive its task.
+func RetryRoot(ctx context.Context, s *coordinator.Session, id task.ID) (task.ID, error) {
+	got := s.GetEach(ctx, []string{journal.Path(id)})[0]
+	return parseHead(got).Root, readError(got)
 }
 
 // isHeldByOther reports whether the journal belongs to an unfinished task other than id.

@@ -2,6 +2,7 @@ package durable
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"time"
@@ -20,6 +21,8 @@ type Attempt struct {
 	Fence    int64 // the zxid that created the assignment
 	Mask     *mask.Masker
 	Blobs    Blobs
+
+	IdempotencyKey string // see [journal.Progress].Origin
 }
 
 // IsReplay reports whether an attempt must load its journal. An array element must do so too, in order to be refused
@@ -67,6 +70,12 @@ func (w *Writer) Load(ctx context.Context, s *coordinator.Session) ([]journal.En
 	return l.Entries, err
 }
 
+// Peek reads the journal's progress without writing.
+func (w *Writer) Peek(ctx context.Context, s *coordinator.Session) (journal.Progress, error) {
+	got := s.GetEach(ctx, []string{journal.Path(w.id)})[0]
+	return parseHead(got).Progress, readError(got)
+}
+
 // Apply performs a request, and returns the entry with its value.
 func (w *Writer) Apply(ctx context.Context, s *coordinator.Session, r journal.Request) (reply journal.Reply, err error) {
 	switch err := r.Check(); {
@@ -100,7 +109,7 @@ func (w *Writer) storeStep(ctx context.Context, s *coordinator.Session, r journa
 	if err != nil {
 		return journal.Entry{}, err
 	}
-	next := record{Entry: journal.Entry{Key: r.Key, Content: content, Failure: r.Failure, Done: !r.Failed}}
+	next := record{Entry: journal.Entry{Key: r.Key, Content: content, Failure: r.Failure, Done: !r.Failed, Command: r.Command}}
 	next.Masked, next.Error = !bytes.Equal(value, r.Value), w.Mask.Excerpt(r.Error)
 	next.Error = next.Error[:min(len(next.Error), journal.MaxError)]
 	data := encode(next)
@@ -119,7 +128,7 @@ func (w *Writer) storeStep(ctx context.Context, s *coordinator.Session, r journa
 				old = got[0].Bytes
 			}
 		}
-		return w.put(ctx, s, r.Key, old, data)
+		return w.put(ctx, s, &next.Entry, old, data)
 	})
 	if next.Blob != "" && next.Blob == content.Blob {
 		next.Value = value
@@ -164,7 +173,7 @@ func (w *Writer) tryWait(ctx context.Context, s *coordinator.Session, r journal.
 		return e.Suspension(now), nil
 	}
 	e.At, e.Until = time.Time{}, time.Time{}
-	if err = w.put(ctx, s, r.Key, old, encode(e), consume...); err == nil && !e.Done {
+	if err = w.put(ctx, s, &e.Entry, old, encode(e), consume...); err == nil && !e.Done {
 		err = errConflict // The next try reads the deadline.
 	}
 	return journal.Reply{Entry: e.Entry}, err
@@ -211,7 +220,7 @@ func (w *Writer) checkHead(ctx context.Context, s *coordinator.Session) error {
 
 // grown returns the head of a larger journal, or an error if that journal exceeds a limit.
 func (w *Writer) grown(entries, size int) (head, error) {
-	h := head{Entries: w.head.Entries + entries, Bytes: w.head.Bytes + size}
+	h := head{Entries: w.head.Entries + entries, Bytes: w.head.Bytes + size, Progress: w.head.Progress}
 	if h.Entries > journal.MaxEntries || h.Bytes > journal.MaxBytes {
 		return h, journal.Refusef("the journal is full (at most %d entries and %d MiB): continue the work in a new task",
 			journal.MaxEntries, journal.MaxBytes>>20)
@@ -220,14 +229,18 @@ func (w *Writer) grown(entries, size int) (head, error) {
 }
 
 // put creates an entry, or replaces its old data.
-func (w *Writer) put(ctx context.Context, s *coordinator.Session, k journal.Key, old, data []byte, more ...coordinator.Op) error {
-	op, added := coordinator.CreateOp(journal.EntryPath(w.id, k), data, coordinator.Persistent), 1
+func (w *Writer) put(ctx context.Context, s *coordinator.Session, e *journal.Entry, old, data []byte, more ...coordinator.Op) error {
+	op, added := coordinator.CreateOp(journal.EntryPath(w.id, e.Key), data, coordinator.Persistent), 1
 	if len(old) > 0 {
 		op, added = coordinator.SetOp(op.Path(), data, coordinator.AnyVersion), 0
 	}
 	h, err := w.grown(added, len(data)-len(old))
 	if err != nil {
 		return err
+	}
+	h.Origin = cmp.Or(h.Origin, w.IdempotencyKey)
+	if e.Kind != journal.Step {
+		h.Waiting = !e.Done
 	}
 	return w.write(ctx, s, h, append(more, op)...)
 }

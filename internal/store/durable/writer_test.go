@@ -61,7 +61,7 @@ func (f *fixture) assign() *Writer {
 	isFirst := f.s.Delete(f.Context(), path, coordinator.AnyVersion) != nil
 	f.create(path)
 	stat, _, err := f.s.Exists(f.Context(), path)
-	a := Attempt{testTask, new(task.Spec), "w", must(stat, err).Czxid, mask.New([]string{"hunter2-hunter2"}), noBlobs{}}
+	a := Attempt{testTask, new(task.Spec), "w", must(stat, err).Czxid, mask.New([]string{"hunter2-hunter2"}), noBlobs{}, "key"}
 	return NewWriter(a, isFirst)
 }
 
@@ -158,7 +158,7 @@ func (f *fixture) resume(id task.ID) *Writer {
 	f.create(task.Path(id), task.AssignmentPath("w", id))
 	stat, _, err := f.s.Exists(f.Context(), task.AssignmentPath("w", id))
 	spec := &task.Spec{Journal: testTask, RetryRoot: testTask}
-	return NewWriter(Attempt{id, spec, "w", must(stat, err).Czxid, mask.New(nil), noBlobs{}}, false)
+	return NewWriter(Attempt{id, spec, "w", must(stat, err).Czxid, mask.New(nil), noBlobs{}, "key"}, false)
 }
 
 func TestOnlyOneOfTwoResumesUsesTheJournal(t *testing.T) {

@@ -42,6 +42,8 @@ class Attempt:
 
     def __init__(self, job: Job, exchange: Exchange) -> None:
         self._journal = job._journal = Journal(job._job, exchange)
+        if job._parent:
+            job._parent.journal = self._journal
         self._job, self._handler = job, handlers[job.handler]
         self.output = Output(job.secrets.values())
         self.error: BaseException | None = None

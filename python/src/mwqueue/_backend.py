@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import logging
 import os
 from collections.abc import Generator, Sequence
 from concurrent.futures import Future
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
     from . import _wire
 
 _MAX_REQUEST = 64 << 20
+_log = logging.getLogger("mwqueue")
 
 
 class Backend(Protocol):
@@ -96,12 +98,20 @@ class HTTPBackend:
 
     def _child_key(self, parent: Parent, request: Document, look_up: bool = True) -> tuple[str, bool]:
         """Return the key for a child, and whether an earlier attempt is known to have submitted that child."""
-        prefix, number = parent.child_key(encode(request)), 0
+        lineage = {"parent": "", "depth": 0} if "parent" in request else {}  # A resume changes these fields.
+        prefix, number = parent.child_key(encode(request | lineage)), 0
+        blocks_key = request.get("order-key") and not request.get("order-continue")  # A new child would never start.
         while True:
             key = f"{prefix}-{number}"
             state = self._state_of(key) if look_up and not parent.is_first_attempt else None
-            if state in (None, "unfinished", "done") or request.get("at-most-once"):
-                return key, state is not None
+            if state is None:
+                return key, False
+            if state in ("unfinished", "done") or request.get("at-most-once") or blocks_key:
+                if not parent.is_woken():
+                    _log.warning("reusing the child key=%s of an earlier attempt; see mwqueue.without_reuse", key)
+                return key, True
+            if parent.is_woken() and self._state_of(f"{prefix}-{number + 1}") is None:
+                return key, True  # The function has already acted on this failure.
             number += 1  # An unsuccessful child keeps its key, so its replacement needs the next key.
 
     def _state_of(self, key: str) -> str | None:

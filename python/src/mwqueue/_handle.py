@@ -19,13 +19,13 @@ from urllib.parse import quote
 from ._aio import in_thread, iterate
 from ._backend import Backend
 from ._codec import wire_bytes
-from ._errors import APIError, NotFound, ResultError, TaskError, Unavailable
+from ._errors import APIError, Error, NotFound, ResultError, TaskError, Unavailable
 from ._http import Backoff, Document, Interrupted, within
 from ._job import running_job
 from ._journal import check_name
 from ._journal_values import encode_message
 from ._outcome import task_error
-from ._parent import lend_slot, lending
+from ._parent import current_parent, lend_slot, lending, reuses_children
 from ._warnings import warn_masked
 
 if TYPE_CHECKING:
@@ -83,11 +83,27 @@ class Handle(Generic[R]):
     def _path(self, suffix: str = "", query: str = "") -> str:
         return f"/tasks/{self.id}{suffix}?stamp={self._ref.get('stamp', '')}{query}"
 
+    def _check_order(self) -> None:
+        """Raise `Error` if the task, or a step of the workflow, cannot start while the caller holds its order key."""
+        if not (parent := current_parent()) or not parent.order_key:
+            return
+        tasks = [task := self._backend.http.call("GET", self._path())]
+        if "workflow" in task["spec"] and "ended" not in task:
+            tasks += [step["task"] for step in self._backend.http.call("GET", f"/tasks/{self.id}/steps")["steps"]]
+        for task in tasks:
+            shares_key = task.get("owner", "") == parent.owner and task["spec"].get("order_key") == parent.order_key
+            if shares_key and "ended" not in task:
+                raise Error(
+                    f"this task holds the order key {parent.order_key!r}, so waiting for {task['id']} with that key "
+                    "would deadlock; do not wait, or use another key"
+                )
+
     def _wait(self, timeout: float | None) -> _wire.Outcome:
         if self._outcome is None and timeout is not None and timeout <= 0:
             with within(0):
                 self.done()
         elif self._outcome is None:
+            self._check_order()
             with contextlib.suppress(TimeoutError), lend_slot():
                 self._outcome = self._backend.wait(self._ref, timeout)
         if self._outcome is None:
@@ -129,6 +145,8 @@ class Handle(Generic[R]):
     async def aresult(self) -> R:
         """Like `result`, for asyncio. Cancelling this coroutine does not cancel the task."""
         if self._outcome is None:
+            if (parent := current_parent()) and parent.order_key:
+                await asyncio.to_thread(self._check_order)
             with lend_slot():
                 self._outcome = await asyncio.wrap_future(self._backend.watch([self._ref])[0])
         return await asyncio.to_thread(self.result) if self._result_needs_requests() else self.result()
@@ -177,7 +195,7 @@ class Handle(Generic[R]):
         """
         check_name(topic)
         text = encode_message(value)
-        if not key and (job := running_job.get()):
+        if not key and reuses_children.get() and (job := running_job.get()):
             key = job._journal.effect_key(f"{self.id}\n{topic}\n{text}")
         self._backend.send(self._ref, {"topic": topic, "value": text, "key": key or "py-" + os.urandom(12).hex()})
 
@@ -196,6 +214,7 @@ class Handle(Generic[R]):
 
         Nothing is yielded while the task's worker is unreachable.
         """
+        self._check_order()
         last = None
         while not self.done():
             try:
@@ -219,6 +238,7 @@ class Handle(Generic[R]):
 
     def follow_logs(self, stream: Stream = "stdout") -> Generator[bytes, None, None]:
         """Yield the output of every attempt as it arrives, until the task finishes."""
+        self._check_order()
         attempt, offset, delivered = 0, 0, Counter[int]()
         for frame in lending(self._backend.http.stream("GET", self._path("/log", f"&follow=true&stream={stream}"))):
             item: _wire.LogEntry = frame.get("item", {})
@@ -282,6 +302,7 @@ def as_completed(handles: Iterable[H], timeout: float | None = None) -> Iterator
         if handle._outcome is not None:
             yield handle
         else:
+            handle._check_order()
             by_backend.setdefault(handle._backend, []).append(handle)
     by_future: dict[concurrent.futures.Future[Document], list[H]] = {}
     for backend, group in by_backend.items():

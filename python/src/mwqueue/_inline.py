@@ -18,6 +18,7 @@ from ._errors import APIError, Error, KeyUsed, NotFound
 from ._http import Document, Transport
 from ._inline_journal import InlineJournal
 from ._job import Job, handlers, running_job
+from ._journal import running_step
 from ._parent import reuses_children
 from ._submit_hooks import run_hooks
 
@@ -132,7 +133,8 @@ class _InlineBackend:
             return self._run_once(request)
         key = job._journal.effect_key(encode(request))
         earlier = self._children.get(key) if job._job.get("replay") else None
-        if not earlier or earlier.get("outcome", {}).get("state") not in (None, "done"):
+        is_woken = job._journal.progress().get("waiting") and not running_step.get()
+        if not earlier or not (is_woken or earlier.get("outcome", {}).get("state") in (None, "done")):
             self._children[key] = self._run_once(request)
         return self._children[key]
 
@@ -244,6 +246,7 @@ class _Run:
         self.awaits = ""
         for number in self._numbers:
             report = self._attempt(number)
+            self.journal.waiting = "awaits" in report
             if "awaits" in report and not self.journal.has_message_for(report["awaits"]):
                 self.awaits = report["awaits"]
                 return

@@ -20,12 +20,16 @@ class InlineJournal:
         self._unread: defaultdict[str, deque[str]] = defaultdict(deque)  # by topic
         self._sent: dict[tuple[str, str], str] = {}  # by topic and idempotency key
         self.entries: dict[str, Document] = {}  # by the value of "awaits"
+        self.waiting = False  # the last attempt was suspended
 
     def exchange(self, route: str, body: Document) -> Future[Document]:
         """Handle a request of the running attempt."""
         reply = new_future()
         with self._lock:
-            reply.set_result(self._record(body) if route == "entries" else {"entries": list(self.entries.values())})
+            if route == "entries":
+                reply.set_result(self._record(body))
+            else:
+                reply.set_result({"entries": list(self.entries.values()), "waiting": self.waiting})
         return reply
 
     def _record(self, body: Document) -> Document:

@@ -19,7 +19,7 @@ from ._journal_failures import FailedStep, Trail
 from ._options import format_duration
 
 Exchange = Callable[[str, Document], Future[Document]]
-"""Posts to the route "journal" or "entries". After an error, the reply has the field `stale` or `refused`."""
+"""Posts to "journal", "origin" or "entries". After an error, the reply has the field `stale` or `refused`."""
 
 _MAX_NAME = 200
 _CONTROL = re.compile("[\x00-\x1f\x7f-\x9f]")
@@ -57,7 +57,7 @@ def block_on(future: Future[Document]) -> Document:
 
 
 class Journal:
-    """Numbers the calls, and holds the loaded entries. Its methods do not wait, and are safe to use from threads."""
+    """Numbers the calls, and holds the loaded entries. It is safe to use from threads."""
 
     def __init__(self, job: Document, exchange: Exchange) -> None:
         self._job, self._exchange = job, exchange
@@ -68,6 +68,7 @@ class Journal:
         self._refusal: Permanent | None = None
         self._running_steps: set[Future[Document]] = set()
         self._trail = Trail()
+        self._progress: Document | None = None if job.get("replay") and "index" not in job else {}
         self._unstored: list[FailedStep] = []
         self._storing: list[Future[Document]] = []  # the requests that store failures
         self.entries: dict[Key, Document] = {}
@@ -87,9 +88,20 @@ class Journal:
             self._trail.calls += 1
             return Key(kind, name, self._calls[kind, name])
 
+    def progress(self) -> Document:
+        """Return the journal's `origin` and `waiting`, if it has them. The first call of a replay waits for them."""
+        if self._progress is None:
+            # Errors are ignored: a plain task needs no journal, and may submit a cleanup after its cancellation.
+            self._progress = block_on(self._exchange("origin", {}))
+        return self._progress
+
+    def origin(self) -> str:
+        """Return an idempotency key that a durable function keeps after a resume."""
+        return str(self.progress().get("origin") or self._job["idempotency_key"])
+
     def effect_key(self, request: str) -> str:
         """Return an idempotency key that is the same in every attempt. Equal requests get different keys."""
-        identity = self._job["idempotency_key"], self._job.get("index"), *(running_step.get() or ()), request
+        identity = self.origin(), self._job.get("index"), *(running_step.get() or ()), request
         digest = hashlib.sha256(ascii(identity).encode()).hexdigest()[:32]
         with self._lock:
             self._calls[digest] += 1

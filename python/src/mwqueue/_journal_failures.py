@@ -34,6 +34,8 @@ class Trail:
             self._succeeded[entry["name"]] = max(entry["n"], self._succeeded[entry["name"]])
         else:
             self._last_wait = self.calls
+            if entry["kind"] == "receive" and not entry.get("timed_out"):
+                self._last_step = self.calls  # A message is progress too.
 
     def causes(self, error: BaseException) -> list[FailedStep]:
         """Return the steps that must run again after the task has raised an exception."""
@@ -43,11 +45,8 @@ class Trail:
         chain, last = _chain_of(error), failures[-1].at
         named = max((each.at for each in failures if id(each.error) in chain), default=None)
         since = max(self._last_step, self._last_wait)  # No stored progress depends on later failures.
-        if named is None and last < since and isinstance(error, Exception | SystemExit):
-            if last >= self._last_step:  # A retry loop has given up after its last sleep.
-                named = last
-            else:
-                since = self._last_wait
+        if named is None and last >= self._last_step and isinstance(error, Exception | SystemExit):
+            named = last  # A retry loop has given up after its last sleep.
         return [each for each in failures if each.at == named or each.at >= since]
 
 
@@ -58,7 +57,7 @@ def _chain_of(error: BaseException) -> set[int]:
     while unread:
         if (each := unread.pop()) is not None and id(each) not in seen:
             seen.add(id(each))
-            unread += each.__cause__, each.__context__
+            unread.append(each.__cause__)  # An unrelated error in an except block has only a __context__.
             if isinstance(each, BaseExceptionGroup):
                 unread += each.exceptions
     return seen

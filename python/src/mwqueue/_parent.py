@@ -12,7 +12,7 @@ from contextvars import ContextVar
 from typing import TYPE_CHECKING, TypeVar
 
 from ._http import Document
-from ._journal import running_step
+from ._journal import Journal, running_step
 
 if TYPE_CHECKING:
     from ._backend import Backend
@@ -23,9 +23,13 @@ T = TypeVar("T")
 class Parent:
     """The waits and the children of one attempt. It is safe to use from threads."""
 
+    journal: Journal  # set by the attempt
+
     def __init__(self, job: Document, set_waiting: Callable[[bool], None]) -> None:
         # An element's attempt number does not count its lost attempts.
-        self.is_first_attempt = job["attempt"] == 1 and "index" not in job
+        self.is_first_attempt = job["attempt"] == 1 and "index" not in job and not job.get("replay")
+        self.order_key: str = job.get("order_key", "")
+        self.owner: str = job.get("owner", "")
         self.is_retry = job["attempt"] > 1
         self.token: str = job.get("token", "")
         self.backends: dict[Backend, Backend] = {}  # maps a client's own backend to the backend with that token
@@ -52,9 +56,13 @@ class Parent:
         # A 1.1.0 master rejects these fields. Without a priority, its lent slots would fill up with parents.
         return request if "key" in request or "unique" in request else with_child_priority(request)
 
+    def is_woken(self) -> bool:
+        """Report whether the caller is being replayed after a suspension."""
+        return bool(self.journal.progress().get("waiting")) and not running_step.get()
+
     def child_key(self, request: str) -> str:
         """Return an idempotency key that is the same in every attempt. Equal requests get different keys."""
-        identity = f"{self._job['idempotency_key']}/{self._job.get('index', 0)}"
+        identity = f"{self.journal.origin()}/{self._job.get('index', 0)}"
         if step := running_step.get():  # A replay skips the step, which must not shift the counts of other children.
             identity += f"/{step.name}#{step.n}"
         digest = hashlib.sha256(f"{identity}/{request}".encode()).hexdigest()[:32]

@@ -232,6 +232,7 @@ Job = TypedDict("Job", {
     "key": NotRequired['str'],
     "labels": NotRequired['dict[str, str]'],
     "name": NotRequired['str'],
+    "order_key": NotRequired['str'],
     "owner": NotRequired['str'],
     "payload": NotRequired['Any'],
     "queue": 'str',
@@ -1062,6 +1063,7 @@ JournalEntry = TypedDict("JournalEntry", {
     "at": NotRequired['str'],
     "blob": NotRequired['str'],
     "bytes": NotRequired['int'],
+    "command": NotRequired['str'],
     "done": 'bool',
     "error": NotRequired['str'],
     "failed": NotRequired['bool'],
@@ -1081,11 +1083,17 @@ JournalListing = TypedDict("JournalListing", {
     "unread_topics": NotRequired['list[str]'],
 })
 
+JournalProgress = TypedDict("JournalProgress", {
+    "origin": NotRequired['str'],
+    "waiting": NotRequired['bool'],
+})
+
 JournalReply = TypedDict("JournalReply", {
     "at": NotRequired['str'],
     "awaits": NotRequired['str'],
     "blob": NotRequired['str'],
     "bytes": NotRequired['int'],
+    "command": NotRequired['str'],
     "done": 'bool',
     "error": NotRequired['str'],
     "failed": NotRequired['bool'],

@@ -9,6 +9,7 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/ops/children"
 	"github.com/mwqueue/mw/internal/policy/parent"
+	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -42,6 +43,7 @@ func childrenOf[R any](q parentQueue, refOf func(R) ops.Ref) children.Submitter[
 		Parent:  parent.InStep(q.parent, os.Getenv(parent.StepVariable)),
 		NoReuse: os.Getenv("MW_NO_REUSE") != "",
 		Joined:  func(r R) (task.ID, bool) { return refOf(r).ID, refOf(r).Joined },
+		Find:    q.TaskWithKey,
 		Failed: func(ctx context.Context, id task.ID) (bool, error) {
 			o, err := q.Outcome(ctx, id)
 			return o.Failed(), err
@@ -79,17 +81,30 @@ func (q parentQueue) SubmitWorkflow(ctx context.Context, spec task.Spec) (ops.Wo
 		Submit(ctx, spec, submit.Elements{}, func(s task.Spec) (ops.WorkflowRef, error) { return q.Queue.SubmitWorkflow(ctx, s) })
 }
 
+func (q parentQueue) Send(ctx context.Context, id task.ID, m durable.Message) error {
+	return childrenOf(q, sameRef).Send(ctx, q.Queue, id, m)
+}
+
 func (q parentQueue) Wait(ctx context.Context, ref ops.Ref) (submit.Result, error) {
+	if err := children.CheckWait(ctx, q.parent, q.Queue, ref.ID); err != nil {
+		return submit.Result{}, err
+	}
 	defer q.parent.Lend()()
 	return q.Queue.Wait(ctx, ref)
 }
 
 func (q parentQueue) WaitWithRetries(ctx context.Context, ref ops.Ref) (submit.Result, error) {
+	if err := children.CheckWait(ctx, q.parent, q.Queue, ref.ID); err != nil {
+		return submit.Result{}, err
+	}
 	defer q.parent.Lend()()
 	return q.Queue.WaitWithRetries(ctx, ref)
 }
 
 func (q parentQueue) Follow(ctx context.Context, ref ops.Ref, f submit.Follower) (submit.Result, error) {
+	if err := children.CheckWait(ctx, q.parent, q.Queue, ref.ID); err != nil {
+		return submit.Result{}, err
+	}
 	defer q.parent.Lend()()
 	return q.Queue.Follow(ctx, ref, f)
 }

@@ -27,7 +27,7 @@ func StepCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "step",
 		Usage:     "run a command inside a task, and store its output for retries",
-		UsageText: "mw step NAME -- COMMAND [ARG…]",
+		UsageText: "mw step [--rerun-failed] NAME -- COMMAND [ARG…]",
 		Description: `If the command succeeds, its stdout is stored in the task's journal and then
 printed. When the task starts again after a failure, a sleep or "mw resume",
 the step prints the stored output and does not run. Files are not stored.
@@ -38,6 +38,9 @@ name are numbered in the order of the calls. Steps cannot be nested.
 Examples:
    receipt=$(mw step charge -- ./charge.sh 42)
    mw step ship -- ./ship.sh "$receipt"`,
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "rerun-failed", Usage: "after a failure, run in every later attempt, even if the script has continued"},
+		},
 		OnUsageError: failTaskOnUsageError,
 		Action: func(c *cli.Context) error {
 			argv := c.Args().Tail()
@@ -54,21 +57,26 @@ Examples:
 }
 
 func runStep(c *cli.Context, j taskJournal, key journal.Key, argv []string) error {
-	e, err := j.call(parent.JournalCall{Request: journal.Request{Key: key}})
+	call := parent.JournalCall{Request: journal.Request{Key: key}, CommandLine: []byte(strings.Join(argv, "\x00"))}
+	if stdin, err := os.Stdin.Stat(); err == nil {
+		call.ReadsPipe = stdin.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0
+	}
+	e, err := j.call(call)
 	switch {
 	case err != nil:
 		return err
 	case e.Done:
 		return printAndExit(c, e.Value, 0)
-	case e.Failed:
+	case e.Failed && !c.Bool("rerun-failed"):
 		code, _ := strconv.Atoi(e.Error)
-		console.Notef("%s does not run again, because the task has continued after its failure", e.Label())
+		console.Notef("%s does not run again, because the task has continued after its failure; see --rerun-failed", e.Label())
 		return cmdline.Exit(cmp.Or(code, 1))
 	}
 	var stdout stepOutput
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, &stdout, os.Stderr
 	cmd.Env = append(os.Environ(), parent.StepVariable+"="+e.Key.String())
+	result := resultVersion()
 	code := stepExitCode(cmd.Run())
 	if cmd.Process == nil && strings.Contains(argv[0], " ") {
 		console.Notef("hint: a step runs without a shell; use: mw step NAME -- sh -c 'COMMAND'")
@@ -80,10 +88,23 @@ func runStep(c *cli.Context, j taskJournal, key journal.Key, argv []string) erro
 		_, err := j.call(parent.JournalCall{Request: journal.Request{Key: e.Key, Failure: journal.Failure{Error: strconv.Itoa(code)}}})
 		return cmp.Or(err, printAndExit(c, stdout.kept.Bytes(), code))
 	}
-	if e, err = j.call(parent.JournalCall{Request: journal.Request{Key: e.Key, Value: stdout.kept.Bytes()}}); err != nil {
+	call.Key, call.Value = e.Key, stdout.kept.Bytes()
+	if resultVersion() != result {
+		call.Abort = `a replay would lose what the step wrote to $MW_RESULT; use: mw step NAME -- COMMAND > "$MW_RESULT"`
+	}
+	if e, err = j.call(call); err != nil {
 		return err
 	}
 	return printAndExit(c, e.Value, 0)
+}
+
+// resultVersion returns a text that changes when data is written to the attempt's result file.
+func resultVersion() string {
+	info, err := os.Stat(os.Getenv("MW_RESULT"))
+	if err != nil || info.Size() == 0 {
+		return ""
+	}
+	return fmt.Sprint(info.Size(), info.ModTime())
 }
 
 // stepOutput keeps one byte more than the journal accepts.
@@ -165,8 +186,14 @@ func (j taskJournal) call(call parent.JournalCall) (journal.Entry, error) {
 	}
 	if answer.Halt != nil {
 		signal.Ignore(syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // The worker waits for concurrent steps.
+		console.Notef("warning: interrupting concurrent steps, which will run again; wait for them before a sleep or a receive")
+		_, _ = j.conn.CallJournal(parent.JournalCall{Abort: answer.Halt.Reason}) // The next line covers an error.
 		return journal.Entry{}, killScript(answer.Halt)
+	}
+	if answer.OtherCommand {
+		console.Notef("warning: %s has the stored output of a different command; in a loop, put the item in the step's name",
+			answer.Entry.Label())
 	}
 	return *answer.Entry, nil
 }

@@ -142,4 +142,6 @@ func TestInteropS3(t *testing.T) {
 	if has, err := open("s3://bucket/mw").Has(ctx, largeKey); !has || err != nil {
 		t.Errorf("with a credentials file: has = %v, %v", has, err)
 	}
+
+	t.Run("journal", func(t *testing.T) { testJournal(t, endpoint) })
 }
