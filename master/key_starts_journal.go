@@ -12,6 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/master/board"
@@ -39,7 +40,7 @@ func newKeyJournal(s *coordinator.Session, term *coordinator.Term, log zerolog.L
 // read updates j.records, and returns the entries of the records that it had not read before.
 func (j *keyJournal) read(ctx context.Context) (starts []keylimit.Start, err error) {
 	names, _, err := j.s.Children(ctx, keylimit.StartsPath)
-	if unlessMissing(err) != nil {
+	if lookup.UnlessMissing(err) != nil {
 		return nil, err
 	}
 	records := make(map[string]keylimit.Record, len(names))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/backlog"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -22,7 +23,7 @@ func checkRoom(ctx context.Context, s *coordinator.Session, spec task.Spec) erro
 	}
 	data, _, err := s.Get(ctx, backlog.Path)
 	if err != nil {
-		return unlessMissing(err)
+		return lookup.UnlessMissing(err)
 	}
 	plan, params := []task.Step{{Spec: spec}}, map[string]string(nil)
 	if w := spec.Workflow; w != nil {

@@ -70,7 +70,7 @@ func (j jobRunner) advance(ctx context.Context, job board.Job) (board.JobResult,
 	if errors.Is(data.Err, coordinator.ErrNoNode) || status.Err == nil {
 		return board.JobResult{}, nil
 	}
-	if err := cmp.Or(data.Err, unlessMissing(status.Err), unlessMissing(manifest.Err)); err != nil {
+	if err := cmp.Or(data.Err, lookup.UnlessMissing(status.Err), lookup.UnlessMissing(manifest.Err)); err != nil {
 		return board.JobResult{}, err
 	}
 	spec, err := task.ParseSpec(data.Bytes)
@@ -123,13 +123,6 @@ func (j jobRunner) sealKeyFor(ctx context.Context, spec task.Spec) (seal.Key, er
 // ending returns the result that ends a job's task with the given status and explanation.
 func ending(status task.Status, format string, args ...any) board.JobResult {
 	return board.JobResult{Status: status, Attempt: &task.Attempt{Outcome: task.Outcome(status), Error: fmt.Sprintf(format, args...)}}
-}
-
-func unlessMissing(err error) error {
-	if errors.Is(err, coordinator.ErrNoNode) {
-		return nil
-	}
-	return err
 }
 
 // examineSteps returns the tasks that a workflow must wait for, or else the workflow's final state.

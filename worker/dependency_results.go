@@ -9,10 +9,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/mwqueue/mw/internal/data/dependency"
 	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/sys/gopool"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -47,20 +46,15 @@ const maxResultReads = 16
 // named after the task ID and holds the result of the last attempt. Temporary errors are retried
 // until ctx is done or the session is lost.
 func (d dependencyReader) write(ctx context.Context, after []task.After) error {
-	arrays := make([]task.ID, len(after))
-	g, reading := errgroup.WithContext(ctx)
-	g.SetLimit(maxResultReads)
-	for i, a := range after {
-		g.Go(func() (err error) {
-			if a.Each == task.EachElement {
-				arrays[i], err = d.writeCounterpart(reading, a)
-			} else {
-				arrays[i], err = d.writeTask(reading, a)
-			}
-			return d.unlessOptional(a, err)
-		})
-	}
-	if err := g.Wait(); err != nil {
+	arrays, err := gopool.Map(ctx, maxResultReads, after, func(ctx context.Context, a task.After) (id task.ID, err error) {
+		if a.Each == task.EachElement {
+			id, err = d.writeCounterpart(ctx, a)
+		} else {
+			id, err = d.writeTask(ctx, a)
+		}
+		return id, d.unlessOptional(a, err)
+	})
+	if err != nil {
 		return err
 	}
 	for i, id := range arrays { // one at a time, because an array can have millions of elements

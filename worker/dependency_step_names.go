@@ -10,9 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/internal/sys/gopool"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
 )
@@ -88,17 +87,11 @@ type stepName struct {
 // stepNames reads the names of the dependencies. If two have the same name, the later dependency keeps
 // it, because the steps of the same workflow come last.
 func (d dependencyReader) stepNames(ctx context.Context, after []task.After) (map[task.ID]stepName, error) {
-	found := make([]stepName, len(after))
-	g, reading := errgroup.WithContext(ctx)
-	g.SetLimit(maxResultReads)
-	for i, a := range after {
-		g.Go(func() error {
-			spec, err := d.ReadSpec(reading, a.Task)
-			found[i] = stepName{workflow.FileName(cmp.Or(spec.Step, spec.Name)), spec.Array != nil || spec.AwaitsItems()}
-			return err
-		})
-	}
-	if err := g.Wait(); err != nil {
+	found, err := gopool.Map(ctx, maxResultReads, after, func(ctx context.Context, a task.After) (stepName, error) {
+		spec, err := d.ReadSpec(ctx, a.Task)
+		return stepName{workflow.FileName(cmp.Or(spec.Step, spec.Name)), spec.Array != nil || spec.AwaitsItems()}, err
+	})
+	if err != nil {
 		return nil, err
 	}
 	names, taken := make(map[task.ID]stepName), map[string]bool{"": true}

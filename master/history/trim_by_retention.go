@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/sys/gopool"
 	"github.com/mwqueue/mw/master/keys"
 	"github.com/mwqueue/mw/task"
-	"golang.org/x/sync/errgroup"
 )
 
 // load reads the history's task and byte counts and its block numbers, unless they are already
@@ -196,24 +195,15 @@ func (h *History) deleteStored(ctx context.Context, b storedBlock) error {
 // freeKeys deletes the idempotency keys of tasks that are leaving the history. If ZooKeeper rejects
 // the deletion, the [keys.Keeper] removes the keys later.
 func (h *History) freeKeys(ctx context.Context, tasks []task.Finished) error {
-	var free []coordinator.Op
-	var mu sync.Mutex // protects free
-	g, reading := errgroup.WithContext(ctx)
-	g.SetLimit(concurrentReads)
-	for _, t := range tasks {
-		g.Go(func() error {
-			spec, _ := t.Known()
-			ops, err := keys.Free(reading, h.s, t.ID, spec.Key, 0)
-			mu.Lock()
-			defer mu.Unlock()
-			free = append(free, ops...)
-			return err
-		})
-	}
-	if err := g.Wait(); err != nil || len(free) == 0 {
+	ops, err := gopool.Map(ctx, concurrentReads, tasks, func(ctx context.Context, t task.Finished) ([]coordinator.Op, error) {
+		spec, _ := t.Known()
+		return keys.Free(ctx, h.s, t.ID, spec.Key, 0)
+	})
+	free := slices.Concat(ops...)
+	if err != nil || len(free) == 0 {
 		return err
 	}
-	err := h.term.Write(ctx, free...)
+	err = h.term.Write(ctx, free...)
 	if _, refused := errors.AsType[*coordinator.MultiError](err); refused {
 		return nil
 	}

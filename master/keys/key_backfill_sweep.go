@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/rs/zerolog"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/sys/gopool"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -100,15 +100,8 @@ func (k *Keeper) createAll(ctx context.Context, from task.Seq) (next task.Seq, e
 	if from == 0 { // /tasks has no record, so only the names show the counter's highest bit
 		next = task.NextSeqAmong(stat.Cversion, stat.NumChildren, task.IDPrefix, names)
 	}
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(concurrentReads)
-	for some := range slices.Chunk(numbersFrom(names, from), readBatch) {
-		if ctx.Err() != nil {
-			break
-		}
-		g.Go(func() error { return k.createBatch(ctx, some) })
-	}
-	return next, g.Wait()
+	batches := slices.Collect(slices.Chunk(numbersFrom(names, from), readBatch))
+	return next, gopool.Each(ctx, concurrentReads, batches, k.createBatch)
 }
 
 // createBatch creates the missing key znodes of the given tasks.
@@ -243,31 +236,19 @@ func (k *Keeper) sweepKeys(ctx context.Context) error {
 
 // unusedKeys checks the named key znodes, and returns a delete operation for each orphaned key. The
 // "numbers" parameter lists all tasks in /tasks.
-func (k *Keeper) unusedKeys(ctx context.Context, names []string, numbers []task.Seq) (unused []coordinator.Op, err error) {
-	var mu sync.Mutex // protects unused
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(concurrentReads)
-	for _, name := range names {
-		g.Go(func() error {
-			path := task.KeysPath + "/" + name
-			data, stat, err := k.s.Get(ctx, path)
-			if errors.Is(err, coordinator.ErrNoNode) {
-				return nil
-			}
-			if err != nil {
-				return err
-			}
-			used, err := k.isUsed(ctx, task.ParseKey(data), stat.Czxid, numbers)
-			if err == nil && !used {
-				mu.Lock()
-				defer mu.Unlock()
-				unused = append(unused, coordinator.DeleteOp(path, stat.Version))
-			}
-			return err
-		})
-	}
-	err = g.Wait()
-	return unused, err
+func (k *Keeper) unusedKeys(ctx context.Context, names []string, numbers []task.Seq) ([]coordinator.Op, error) {
+	unused, err := gopool.Map(ctx, concurrentReads, names, func(ctx context.Context, name string) ([]coordinator.Op, error) {
+		path := task.KeysPath + "/" + name
+		data, stat, err := k.s.Get(ctx, path)
+		if err != nil {
+			return nil, lookup.UnlessMissing(err)
+		}
+		if used, err := k.isUsed(ctx, task.ParseKey(data), stat.Czxid, numbers); err != nil || used {
+			return nil, err
+		}
+		return []coordinator.Op{coordinator.DeleteOp(path, stat.Version)}, nil
+	})
+	return slices.Concat(unused...), err
 }
 
 // isUsed reports whether a key's task exists.

@@ -9,12 +9,11 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/record/restorelog"
 	"github.com/mwqueue/mw/internal/store/taskstore"
+	"github.com/mwqueue/mw/internal/sys/gopool"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -221,19 +220,11 @@ func (r *ElementReader) list(ctx context.Context, block int) error {
 // readAhead downloads the next segments in parallel, and keeps the records from the given position on.
 func (r *ElementReader) readAhead(ctx context.Context, from int) error {
 	r.unread = slices.DeleteFunc(r.unread, func(s segmentKey) bool { return s.last < from })
-	segments := make([]Segment, min(len(r.unread), Concurrency))
-	g, ctx := errgroup.WithContext(ctx)
-	for i := range segments {
-		g.Go(func() error {
-			key := r.unread[i].key
-			data, err := r.store.ReadAll(ctx, key, maxSegmentBytes)
-			if err == nil && json.Unmarshal(data, &segments[i]) != nil {
-				err = fmt.Errorf("blob %s: %w", key, blob.ErrMalformed)
-			}
-			return err
-		})
-	}
-	if err := g.Wait(); err != nil {
+	next := r.unread[:min(len(r.unread), Concurrency)]
+	segments, err := gopool.Map(ctx, Concurrency, next, func(ctx context.Context, k segmentKey) (Segment, error) {
+		return readSegment(ctx, r.store, k.key)
+	})
+	if err != nil {
 		return err
 	}
 	r.unread = r.unread[len(segments):]
@@ -257,4 +248,12 @@ func (r *ElementReader) readAhead(ctx context.Context, from int) error {
 		}
 	}
 	return nil
+}
+
+func readSegment(ctx context.Context, store blob.Store, key string) (s Segment, err error) {
+	data, err := store.ReadAll(ctx, key, maxSegmentBytes)
+	if err == nil && json.Unmarshal(data, &s) != nil {
+		err = fmt.Errorf("blob %s: %w", key, blob.ErrMalformed)
+	}
+	return s, err
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/sys/gopool"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -210,33 +211,29 @@ func (c *collection) markAvailable(ctx context.Context, roots []Root) (unreadabl
 	if len(c.inputs) == 0 {
 		return nil, nil
 	}
-	var mu sync.Mutex // protects c.inputs, c.expanded and c.usage
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(2) // a manifest can be large
-	for key := range manifests {
-		g.Go(func() error {
-			if has, err := c.store.Has(ctx, key); !has {
-				return err
-			}
-			m, err := c.store.ReadManifest(ctx, key)
-			mu.Lock()
-			defer mu.Unlock()
-			if errors.Is(err, blob.ErrMismatch) { // the manifest may list any blob of its namespace
-				maps.DeleteFunc(c.inputs, func(other string, _ int64) bool { return path.Dir(other) == path.Dir(key) })
-				c.usage.Error = fmt.Sprintf("the manifest %s is damaged, so no input in its directory was deleted; restore or delete the manifest", key)
-			} else if errors.Is(err, blob.ErrMalformed) {
-				return nil
-			} else if err != nil {
-				return err
-			}
-			c.expanded[key] = true
-			for _, e := range m {
-				delete(c.inputs, blob.Key(path.Dir(key), e.Blob))
-			}
+	var mu sync.Mutex     // protects c.inputs, c.expanded and c.usage
+	const concurrency = 2 // a manifest can be large
+	err = gopool.Each(ctx, concurrency, slices.Collect(maps.Keys(manifests)), func(ctx context.Context, key string) error {
+		if has, err := c.store.Has(ctx, key); !has {
+			return err
+		}
+		m, err := c.store.ReadManifest(ctx, key)
+		mu.Lock()
+		defer mu.Unlock()
+		if errors.Is(err, blob.ErrMismatch) { // the manifest may list any blob of its namespace
+			maps.DeleteFunc(c.inputs, func(other string, _ int64) bool { return path.Dir(other) == path.Dir(key) })
+			c.usage.Error = fmt.Sprintf("the manifest %s is damaged, so no input in its directory was deleted; restore or delete the manifest", key)
+		} else if errors.Is(err, blob.ErrMalformed) {
 			return nil
-		})
-	}
-	err = g.Wait()
+		} else if err != nil {
+			return err
+		}
+		c.expanded[key] = true
+		for _, e := range m {
+			delete(c.inputs, blob.Key(path.Dir(key), e.Blob))
+		}
+		return nil
+	})
 	maps.DeleteFunc(manifests, func(key string, _ bool) bool { return c.expanded[key] })
 	return slices.Collect(maps.Keys(manifests)), err
 }

@@ -97,7 +97,7 @@ func (r serverRecord) accessTo(root Location) StoreAccess {
 
 // readServers returns the masters' records, those with the best access to root first.
 func readServers(ctx context.Context, s *coordinator.Session, root Location) (servers []serverRecord, err error) {
-	err = readEphemerals(ctx, s, serversPath, func(name string, data []byte) {
+	err = readUnsynced(ctx, s, serversPath, func(name string, data []byte) {
 		if r := (serverRecord{name: name}); json.Unmarshal(data, &r) == nil {
 			servers = append(servers, r)
 		}
@@ -108,8 +108,8 @@ func readServers(ctx context.Context, s *coordinator.Session, root Location) (se
 	return servers, err
 }
 
-// readEphemerals reads the children of a znode in the order of their names.
-func readEphemerals(ctx context.Context, s *coordinator.Session, parent string, read func(string, []byte)) error {
+// readUnsynced reads the children of a znode in the order of their names.
+func readUnsynced(ctx context.Context, s *coordinator.Session, parent string, read func(string, []byte)) error {
 	names, _, err := s.Children(ctx, parent)
 	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
 		return err
@@ -127,7 +127,7 @@ func (c *Client) Health(ctx context.Context) (h StoreHealth, err error) {
 		if h, err = readHealth(ctx, s); err != nil || h.URL == "" {
 			return err
 		}
-		return readEphemerals(ctx, s, task.WorkersPath, func(name string, data []byte) {
+		return readUnsynced(ctx, s, task.WorkersPath, func(name string, data []byte) {
 			if r := task.ParseRegistration(data); r.Spooled > 0 || r.StoreError != "" {
 				h.Pending = append(h.Pending, StoreUploads{name, r.Spooled, r.SpooledBytes, r.StoreError})
 			}

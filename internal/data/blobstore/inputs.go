@@ -9,12 +9,11 @@ import (
 	"path"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/gopool"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -147,16 +146,8 @@ func (c *Client) Missing(ctx context.Context, keys []string) (missing []string, 
 	if err != nil {
 		return nil, err
 	}
-	has := make([]bool, len(keys))
-	g, checking := errgroup.WithContext(ctx)
-	g.SetLimit(Concurrency)
-	for i := 0; i < len(keys) && checking.Err() == nil; i++ {
-		g.Go(func() (err error) {
-			has[i], err = store.Has(checking, keys[i])
-			return err
-		})
-	}
-	if err := g.Wait(); err != nil || ctx.Err() != nil {
+	has, err := gopool.Map(ctx, Concurrency, keys, store.Has)
+	if err != nil || ctx.Err() != nil {
 		return nil, errorOr(ctx, err)
 	}
 	for i, key := range keys {

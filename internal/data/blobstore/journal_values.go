@@ -8,11 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/sys/gopool"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -101,13 +100,10 @@ func (r *references) readJournals(ctx context.Context, s *coordinator.Session) e
 		if err != nil {
 			return err
 		}
-		values := make([]references, len(names))
-		g, ctx := errgroup.WithContext(ctx)
-		g.SetLimit(Concurrency)
-		for i, name := range names {
-			g.Go(func() error { return values[i].readValues(ctx, s, dir, task.ID(name)) })
-		}
-		if err := g.Wait(); err != nil {
+		values, err := gopool.Map(ctx, Concurrency, names, func(ctx context.Context, name string) (references, error) {
+			return readValues(ctx, s, dir, task.ID(name))
+		})
+		if err != nil {
 			return err
 		}
 		*r = append(*r, slices.Concat(values...)...)
@@ -115,20 +111,15 @@ func (r *references) readJournals(ctx context.Context, s *coordinator.Session) e
 	return nil
 }
 
-func (r *references) readValues(ctx context.Context, s *coordinator.Session, dir string, id task.ID) error {
-	parent := dir + "/" + string(id)
-	names, _, err := s.Children(ctx, parent)
-	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
-		return err
-	}
-	return readChildren(ctx, s, parent, names, func(_ string, got coordinator.Got) error {
+func readValues(ctx context.Context, s *coordinator.Session, dir string, id task.ID) (r references, err error) {
+	err = readUnsynced(ctx, s, dir+"/"+string(id), func(_ string, data []byte) {
 		var e journal.Entry
-		_ = json.Unmarshal(got.Bytes, &e) // A request to skip a wait has no data.
+		_ = json.Unmarshal(data, &e) // A request to skip a wait has no data.
 		content := "unread message"
 		if dir == journal.JournalsPath {
 			content = fmt.Sprintf("%s %q", e.Kind, e.Name)
 		}
 		r.add(Referrer{Task: id}, content, e.Blob, plainKind)
-		return nil
 	})
+	return r, err
 }

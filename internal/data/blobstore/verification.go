@@ -3,7 +3,6 @@ package blobstore
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,11 +13,10 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/gopool"
 )
 
 // A Fault is a missing or damaged blob, together with one task or schedule that refers to it.
@@ -116,26 +114,18 @@ type checkKey struct {
 
 // checkAll checks the given blobs, and all blobs that they refer to.
 func (v *verification) checkAll(ctx context.Context, references []typedReference) ([]Fault, error) {
-	faults := make([][]Fault, len(references))
-	g, checking := errgroup.WithContext(ctx)
-	g.SetLimit(Concurrency / 2) // the calls are nested
-	for i, r := range references {
-		if checking.Err() != nil {
-			break
-		}
-		g.Go(func() error {
-			found, err := v.checkOnce(ctx, checkKey{r.Key, r.kind})
-			for _, f := range found {
-				f.Referrer, f.Content = r.Referrer, strings.TrimSpace(r.Content+" "+f.Content)
-				if f.Problem == problemMissing && (v.spooling[r.spooledOn] || v.isFailing && r.spooledOn != "") {
-					f.Problem = ProblemPending
-				}
-				faults[i] = append(faults[i], f)
+	const limit = Concurrency / 2 // the calls are nested
+	faults, err := gopool.Map(ctx, limit, references, func(_ context.Context, r typedReference) (own []Fault, _ error) {
+		found, err := v.checkOnce(ctx, checkKey{r.Key, r.kind})
+		for _, f := range found {
+			f.Referrer, f.Content = r.Referrer, strings.TrimSpace(r.Content+" "+f.Content)
+			if f.Problem == problemMissing && (v.spooling[r.spooledOn] || v.isFailing && r.spooledOn != "") {
+				f.Problem = ProblemPending
 			}
-			return err
-		})
-	}
-	err := g.Wait()
+			own = append(own, f)
+		}
+		return own, err
+	})
 	return slices.Concat(faults...), errorOr(ctx, err)
 }
 
@@ -183,11 +173,7 @@ func (v *verification) read(ctx context.Context, k checkKey) (references, error)
 	case elementsKind:
 		return v.listSegments(ctx, k.key)
 	case segmentKind:
-		var segment Segment
-		data, err := v.store.ReadAll(ctx, k.key, maxSegmentBytes)
-		if err == nil && json.Unmarshal(data, &segment) != nil {
-			err = blob.ErrMalformed
-		}
+		segment, err := readSegment(ctx, v.store, k.key)
 		v.notePositions(artifactNamespace(k.key), segment)
 		for _, e := range segment.Elements {
 			e.Worker, e.Artifacts.Namespace = segment.Worker, artifactNamespace(k.key)

@@ -8,12 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/record/lease"
 	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/sys/gopool"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -165,13 +164,11 @@ func (r *references) readTasks(ctx context.Context, s *coordinator.Session) (tre
 	if err != nil {
 		return "", err
 	}
-	artifacts := make([]references, len(started))
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(Concurrency)
-	for i, t := range started {
-		g.Go(func() error { return artifacts[i].readAttempts(ctx, s, t) })
-	}
-	err = g.Wait()
+	artifacts, err := gopool.Map(ctx, Concurrency, started, func(ctx context.Context, t submission) (references, error) {
+		var own references
+		err := own.readAttempts(ctx, s, t)
+		return own, err
+	})
 	*r = append(*r, slices.Concat(artifacts...)...)
 	return tree, err
 }

@@ -7,9 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/sys/gopool"
 )
 
 const (
@@ -30,17 +29,12 @@ func (s *Spool) Send(ctx context.Context, items []Item) error { return s.send(ct
 // send is like [Spool.Send], and calls the sent function after each blob.
 func (s *Spool) send(ctx context.Context, items []Item, sent func()) error {
 	for _, manifests := range []bool{false, true} {
-		g, ctx := errgroup.WithContext(ctx)
-		g.SetLimit(concurrency)
-		for _, item := range items {
-			if item.IsManifest == manifests {
-				g.Go(func() error {
-					defer sent()
-					return s.put(ctx, item)
-				})
-			}
-		}
-		if err := g.Wait(); err != nil {
+		some := slices.DeleteFunc(slices.Clone(items), func(item Item) bool { return item.IsManifest != manifests })
+		err := gopool.Each(ctx, concurrency, some, func(ctx context.Context, item Item) error {
+			defer sent()
+			return s.put(ctx, item)
+		})
+		if err != nil {
 			return err
 		}
 	}

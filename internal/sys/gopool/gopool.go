@@ -1,4 +1,4 @@
-// Package gopool is a goroutine pool for short jobs.
+// Package gopool provides a bounded fan-out ([Map]) and a goroutine pool for short jobs.
 //
 //	p := gopool.New()
 //	defer p.Close()
