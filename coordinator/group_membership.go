@@ -7,15 +7,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-
-	"golang.org/x/sync/errgroup"
 )
 
 // memberInfix precedes the sequence number in a member's name.
 const memberInfix = "-member-"
-
-// maxMemberReads limits the concurrent reads of members.
-const maxMemberReads = 16
 
 // Membership is the session's membership in a group.
 type Membership struct{ p *participant }
@@ -122,29 +117,19 @@ func (f *memberFeed) read(ctx context.Context, state Children) error {
 		f.group = state.Stat.Czxid
 	}
 	known := make(map[string]Member, len(state.Names))
-	members := make([]Member, len(state.Names)) // new members only
-	g, readCtx := errgroup.WithContext(ctx)
-	g.SetLimit(maxMemberReads)
-	for i, name := range state.Names {
+	var added, paths []string
+	for _, name := range state.Names {
 		if m, ok := f.known[name]; ok {
 			known[name] = m
-			continue
+		} else {
+			added, paths = append(added, name), append(paths, f.path+"/"+name)
 		}
-		g.Go(func() error {
-			data, stat, err := f.s.Get(readCtx, f.path+"/"+name)
-			if errors.Is(err, ErrNoNode) {
-				return nil // the member has already left
-			}
-			members[i] = Member{Name: name, Data: data, Zxid: stat.Czxid}
-			return err
-		})
 	}
-	if err := g.Wait(); err != nil {
-		return err
-	}
-	for _, m := range members {
-		if m.Name != "" {
-			known[m.Name] = m
+	for i, got := range f.s.GetEach(ctx, paths) {
+		if got.Err == nil {
+			known[added[i]] = Member{Name: added[i], Data: got.Bytes, Zxid: got.Stat.Czxid}
+		} else if !errors.Is(got.Err, ErrNoNode) { // a member may have left already
+			return got.Err
 		}
 	}
 	f.known = known

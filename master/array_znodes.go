@@ -4,19 +4,14 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
-	"sync"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/master/arrays"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
-	"golang.org/x/sync/errgroup"
 )
-
-// elementReads is the number of concurrent reads per array.
-const elementReads = 16
 
 // elements reads an array's element states: first the assigned ranges, then the workers' reports,
 // then the saved progress. This order ensures that a report that is written or merged during the
@@ -56,55 +51,36 @@ func (r reader) elements(ctx context.Context, q board.Question) board.Answer {
 
 // unreported reads which elements of the assigned ranges have not been reported yet.
 func (r reader) unreported(ctx context.Context, units []board.Owing) (left []array.Range, err error) {
-	var mu sync.Mutex // protects the left result
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(elementReads)
-	for _, o := range units {
-		g.Go(func() error {
-			data, _, err := r.s.Get(ctx, unitPath(o.Worker, o.Unit))
-			if err != nil {
-				return unlessGone(err)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			left = append(left, array.ParseAssignment(data).Unreported(array.Unit{Range: o.Unit.Elements()})...)
-			return nil
-		})
+	for i, got := range lookup.GetEach(ctx, r.s, units, func(o board.Owing) string { return unitPath(o.Worker, o.Unit) }) {
+		if got.Err == nil {
+			left = append(left, array.ParseAssignment(got.Bytes).Unreported(array.Unit{Range: units[i].Unit.Elements()})...)
+		} else if err := unlessGone(got.Err); err != nil {
+			return nil, err
+		}
 	}
-	return left, g.Wait()
+	return left, nil
 }
 
 // parts reads an array's worker reports, in sequence order. The names parameter lists the array's
 // children. Reports up to and including the one named by the after parameter are skipped.
 func (r reader) parts(ctx context.Context, id task.ID, names []string, after string) ([]arrays.Part, error) {
+	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !array.IsPart(name) || name <= after })
+	slices.Sort(names)
 	var parts []arrays.Part
-	for _, name := range names {
-		if array.IsPart(name) && name > after {
-			parts = append(parts, arrays.Part{Name: name})
+	for i, got := range lookup.GetEach(ctx, r.s, names, func(name string) string { return task.Path(id) + "/" + name }) {
+		if errors.Is(got.Err, coordinator.ErrNoNode) {
+			continue // the report was deleted, so it has been merged into the saved progress
 		}
+		if err := unlessGone(got.Err); err != nil {
+			return nil, err
+		}
+		part, err := array.ParsePart(got.Bytes)
+		if err != nil {
+			part = array.Part{} // treat a corrupt report as empty, so that it is deleted with the others
+		}
+		parts = append(parts, arrays.Part{Part: part, Name: names[i], Created: got.Stat.Ctime})
 	}
-	slices.SortFunc(parts, func(p, q arrays.Part) int { return strings.Compare(p.Name, q.Name) })
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(elementReads)
-	for i := range parts {
-		p := &parts[i]
-		g.Go(func() error {
-			data, stat, err := r.s.Get(ctx, task.Path(id)+"/"+p.Name)
-			if err != nil {
-				if errors.Is(err, coordinator.ErrNoNode) {
-					p.Name = "" // the report was deleted, so it has been merged into the saved progress
-				}
-				return unlessGone(err)
-			}
-			p.Created = stat.Ctime
-			if p.Part, err = array.ParsePart(data); err != nil {
-				p.Part = array.Part{} // treat a corrupt report as empty, so that it is deleted with the others
-			}
-			return nil
-		})
-	}
-	err := g.Wait()
-	return slices.DeleteFunc(parts, func(p arrays.Part) bool { return p.Name == "" }), err
+	return parts, nil
 }
 
 // progress reads an array's saved progress and results into f, and counts the znodes that the
@@ -120,31 +96,20 @@ func (r reader) progress(ctx context.Context, id task.ID, spec task.Spec, names 
 			f.Missing++
 		}
 	}
-	f.Blocks = make(map[int][]byte)
-	var mu sync.Mutex // protects f.Blocks
-	g, reading := errgroup.WithContext(ctx)
-	g.SetLimit(elementReads)
+	var blocks []int
 	for k := range array.Blocks(spec.Array.Count) {
-		path := array.BlockPath(id, k)
-		if !has[path] {
-			if spec.Array.Chosen {
-				f.Missing++
-			}
-			continue
+		if has[array.BlockPath(id, k)] {
+			blocks = append(blocks, k)
+		} else if spec.Array.Chosen {
+			f.Missing++
 		}
-		g.Go(func() error {
-			data, _, err := r.s.Get(reading, path)
-			if err != nil {
-				return err
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			f.Blocks[k] = data
-			return nil
-		})
 	}
-	if err := g.Wait(); err != nil {
-		return err
+	f.Blocks = make(map[int][]byte)
+	for i, got := range lookup.GetEach(ctx, r.s, blocks, func(k int) string { return array.BlockPath(id, k) }) {
+		if got.Err != nil {
+			return got.Err
+		}
+		f.Blocks[blocks[i]] = got.Bytes
 	}
 	if has[array.CountsPath(id)] {
 		data, _, err := r.s.Get(ctx, array.CountsPath(id))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/placement"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -23,11 +24,7 @@ type hookRouter struct {
 func newHookRouter(ctx context.Context, s *coordinator.Session) hookRouter {
 	return hookRouter{s, sync.OnceValue(func() (workers []task.Registration) {
 		names, _, _ := s.Children(ctx, task.WorkersPath) // without workers, hooks keep their queue
-		reads := make([]coordinator.Read, len(names))
-		for i, name := range names {
-			reads[i] = coordinator.ReadData(task.WorkerPath(name))
-		}
-		for _, got := range s.ReadEach(ctx, reads) {
+		for _, got := range lookup.GetEach(ctx, s, names, task.WorkerPath) {
 			if w := task.ParseRegistration(got.Bytes); got.Err == nil && !w.Draining {
 				workers = append(workers, w)
 			}

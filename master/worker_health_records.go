@@ -9,6 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/workerhealth"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/master/board"
 )
 
@@ -71,17 +72,14 @@ func (p healthPublisher) write(ctx context.Context, records map[string][]byte) e
 	if err != nil {
 		return err
 	}
-	paths := make([]string, len(names))
-	for i, name := range names {
-		paths[i] = workerhealth.Path + "/" + name
-	}
+	path := func(name string) string { return workerhealth.Path + "/" + name }
 	stored := make(map[string][]byte)
-	for i, got := range p.s.GetEach(ctx, paths) {
+	for i, got := range lookup.GetEach(ctx, p.s, names, path) {
 		if got.Err != nil {
 			return got.Err
 		}
 		if stored[names[i]] = got.Bytes; records[names[i]] == nil {
-			if err := p.term.Write(ctx, deleteOp(paths[i])); err != nil {
+			if err := p.term.Write(ctx, deleteOp(path(names[i]))); err != nil {
 				return err
 			}
 			p.log.Info().Str("worker", truncate(names[i])).Msg("worker has recovered or left")
@@ -89,7 +87,7 @@ func (p healthPublisher) write(ctx context.Context, records map[string][]byte) e
 	}
 	for name, data := range records {
 		old, exists := stored[name]
-		op := createOp(workerhealth.Path+"/"+name, data)
+		op := createOp(path(name), data)
 		if bytes.Equal(old, data) {
 			continue
 		} else if exists {

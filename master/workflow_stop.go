@@ -8,6 +8,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
@@ -70,11 +71,8 @@ func laterOf(a, b time.Time) time.Time { return slices.MaxFunc([]time.Time{a, b}
 func (j jobRunner) spareFinally(ctx context.Context, result *board.JobResult) error {
 	var others bulk.Set
 	for some := range slices.Chunk(slices.Collect(result.Unfinished.All()), readBatch) {
-		paths := make([]string, len(some))
-		for i, n := range some {
-			paths[i] = task.Path(task.Seq(n).TaskID())
-		}
-		for i, got := range j.s.GetEach(ctx, paths) {
+		specs := lookup.GetEach(ctx, j.s, some, func(n uint32) string { return task.Path(task.Seq(n).TaskID()) })
+		for i, got := range specs {
 			if err := unlessGone(got.Err); err != nil {
 				return err
 			}

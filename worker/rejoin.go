@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -61,12 +62,9 @@ func (i *instance) tryRejoin(ctx context.Context, registration []byte) error {
 // readClaims returns the operations that adopt the running attempts. It kills the attempts whose assignments are gone.
 func (i *instance) readClaims(ctx context.Context) (claims []coordinator.Op, err error) {
 	list := slices.Collect(maps.Keys(i.runs))
-	paths := make([]string, len(list))
-	for n, a := range list {
-		paths[n] = task.AssignmentPath(i.name, a.task)
-	}
-	for n, got := range i.s.GetEach(ctx, paths) {
-		a, path := list[n], paths[n]
+	pathOf := func(a *assignment) string { return task.AssignmentPath(i.name, a.task) }
+	for n, got := range lookup.GetEach(ctx, i.s, list, pathOf) {
+		a, path := list[n], pathOf(list[n])
 		isOwn := got.Err == nil && got.Stat.Czxid == a.attempt.fence
 		if errors.Is(got.Err, coordinator.ErrNoNode) && a.attempt.unit == nil {
 			path = task.CancelPath(i.name, a.task)

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
-	"golang.org/x/sync/errgroup"
 )
 
 // maxArrayBytes limits the total size of the finished job arrays that stay in /tasks. The newest
@@ -49,19 +49,12 @@ func (h *History) keepArrays(ctx context.Context, tasks []*finished) (others []*
 
 // sizeOf estimates the size of a task's children. The data of unreadable children is not counted.
 func (h *History) sizeOf(ctx context.Context, t *finished) (bytes int) {
-	sizes := make([]int, len(t.children))
-	var g errgroup.Group
-	g.SetLimit(concurrentReads)
+	reads := make([]coordinator.Read, len(t.children))
 	for i, name := range t.children {
-		g.Go(func() error {
-			stat, _, err := h.s.Exists(ctx, task.Path(t.record.ID)+"/"+name)
-			sizes[i] = stat.DataLength
-			return err
-		})
+		reads[i] = coordinator.ReadExists(t.path + "/" + name)
 	}
-	_ = g.Wait()
-	for _, n := range sizes {
-		bytes += znodeBytes + n
+	for _, got := range h.s.ReadEach(ctx, reads) {
+		bytes += znodeBytes + got.Stat.DataLength
 	}
 	return bytes
 }

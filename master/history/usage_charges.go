@@ -8,6 +8,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/usage"
 	"github.com/mwqueue/mw/internal/store/ledger"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -43,11 +44,7 @@ func (h *History) readCharges(ctx context.Context, f *finished, spec *task.Spec)
 	}
 	slices.Sort(earlier)
 	for batch := range slices.Chunk(earlier, readBatch) {
-		paths := make([]string, len(batch))
-		for i, n := range batch {
-			paths[i] = task.AttemptPath(f.record.ID, n)
-		}
-		for i, got := range h.s.GetEach(ctx, paths) {
+		for i, got := range lookup.GetEach(ctx, h.s, batch, func(n int) string { return task.AttemptPath(f.record.ID, n) }) {
 			if got.Err != nil && !errors.Is(got.Err, coordinator.ErrNoAuth) {
 				return got.Err
 			}

@@ -106,11 +106,7 @@ func (k *Keeper) createAll(ctx context.Context, from task.Seq) (next task.Seq, e
 
 // createBatch creates the missing key znodes of the given tasks.
 func (k *Keeper) createBatch(ctx context.Context, numbers []task.Seq) error {
-	paths := make([]string, len(numbers))
-	for i, n := range numbers {
-		paths[i] = task.Path(n.TaskID())
-	}
-	for i, got := range k.s.GetEach(ctx, paths) {
+	for i, got := range lookup.GetEach(ctx, k.s, numbers, func(n task.Seq) string { return task.Path(n.TaskID()) }) {
 		if errors.Is(got.Err, coordinator.ErrNoNode) || errors.Is(got.Err, coordinator.ErrNoAuth) {
 			continue // the task was deleted after the listing, or another program created it with a restrictive ACL
 		}

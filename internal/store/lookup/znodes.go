@@ -1,6 +1,7 @@
 package lookup
 
 import (
+	"context"
 	"errors"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -12,4 +13,13 @@ func UnlessMissing(err error) error {
 		return nil
 	}
 	return err
+}
+
+// GetEach reads the znode of each item in one pipelined batch.
+func GetEach[T any](ctx context.Context, s *coordinator.Session, items []T, path func(T) string) []coordinator.Got {
+	reads := make([]coordinator.Read, len(items))
+	for i, item := range items {
+		reads[i] = coordinator.ReadData(path(item))
+	}
+	return s.ReadEach(ctx, reads)
 }
