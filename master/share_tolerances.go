@@ -20,15 +20,15 @@ func (w writer) deferShares(ctx context.Context, moves []board.Move) (rest []boa
 			rest = append(rest, m)
 			continue
 		}
-		got, err := w.readAll(ctx, []string{fromPath(m)})
-		if err != nil {
+		data, stat, err := w.s.Get(ctx, fromPath(m))
+		if unlessGone(err) != nil {
 			return nil, out, err
 		}
-		if m.LostAfter = task.ParseAssignment(got[0].Bytes).LostAfter; m.LostAfter <= 0 || m.Version == got[0].Stat.Version {
+		if m.LostAfter = task.ParseAssignment(data).LostAfter; m.LostAfter <= 0 || m.Version == stat.Version {
 			rest = append(rest, m)
 			continue
 		}
-		m.Version = got[0].Stat.Version
+		m.Version = stat.Version
 		out = append(out, board.Outcome{Move: m, Result: board.Kept})
 	}
 	return rest, out, nil

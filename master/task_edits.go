@@ -2,11 +2,9 @@ package master
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 
-	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 )
@@ -31,12 +29,12 @@ func (w writer) prepareEdits(ctx context.Context, moves []board.Move) (rest []bo
 		}
 	}
 	for some := range slices.Chunk(edits, editsPerRead) {
-		specs, err := w.readSpecs(ctx, some)
-		if err != nil {
-			return nil, out, err
-		}
+		specs := lookup.GetEach(ctx, w.s, some, func(m board.Move) string { return task.Path(m.Unit.ID()) })
 		for i, m := range some {
 			data, err := specs[i].Bytes, specs[i].Err
+			if unlessGone(err) != nil {
+				return nil, out, err
+			}
 			if err == nil {
 				data, err = m.Edit.Apply(data, specs[i].Stat.Ctime, m.Attempt, m.Directive.ID())
 			}
@@ -49,31 +47,4 @@ func (w writer) prepareEdits(ctx context.Context, moves []board.Move) (rest []bo
 		}
 	}
 	return rest, out, nil
-}
-
-// readSpecs reads the specs of the moves' tasks. The error in a result concerns only that task.
-func (w writer) readSpecs(ctx context.Context, moves []board.Move) ([]coordinator.Got, error) {
-	paths := make([]string, len(moves))
-	for i, m := range moves {
-		paths[i] = task.Path(m.Unit.ID())
-	}
-	return w.readAll(ctx, paths)
-}
-
-// readAll reads znodes, and retries temporary errors.
-func (w writer) readAll(ctx context.Context, paths []string) ([]coordinator.Got, error) {
-	var pause coordinator.Backoff
-	for {
-		specs := w.s.GetEach(ctx, paths)
-		at := slices.IndexFunc(specs, func(got coordinator.Got) bool { return got.Err != nil && unlessGone(got.Err) != nil })
-		if at < 0 {
-			return specs, nil
-		}
-		if err := specs[at].Err; !errors.Is(err, coordinator.ErrNoServer) && !errors.Is(err, coordinator.ErrTryLater) {
-			return nil, fmt.Errorf("read %s: %w", paths[at], err)
-		}
-		if err := pause.Wait(ctx); err != nil {
-			return nil, err
-		}
-	}
 }

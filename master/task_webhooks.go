@@ -2,7 +2,6 @@ package master
 
 import (
 	"context"
-	"errors"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/webhook"
@@ -35,24 +34,11 @@ func webhookCandidates(b *board.Board, moves []board.Move) (units map[board.Unit
 }
 
 // deliveriesOf returns the operations that create the webhook deliveries of the tasks that the moves end.
-// It retries temporary errors until ctx is done, because a delivery cannot be created after its task has ended.
+// The reads retry temporary errors until ctx is done. A delivery cannot be created after its task has ended.
 func (w writer) deliveriesOf(ctx context.Context, moves []board.Move) (map[board.Unit]coordinator.Op, error) {
 	if len(w.webhooks) == 0 {
 		return nil, nil
 	}
-	var pause coordinator.Backoff
-	for {
-		ops, err := w.readDeliveries(ctx, moves)
-		if !errors.Is(err, coordinator.ErrNoServer) && !errors.Is(err, coordinator.ErrTryLater) {
-			return ops, err
-		}
-		if err := pause.Wait(ctx); err != nil {
-			return nil, err
-		}
-	}
-}
-
-func (w writer) readDeliveries(ctx context.Context, moves []board.Move) (map[board.Unit]coordinator.Op, error) {
 	// In a cluster without webhooks, this check saves a large cancellation from reading every spec.
 	if _, exists, err := w.s.Exists(ctx, webhook.Pending.Dir()); err != nil || !exists {
 		return nil, unlessGone(err)

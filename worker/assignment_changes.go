@@ -93,20 +93,12 @@ func markStarted(ctx context.Context, s assignmentClient, a *attempt) error {
 	started.Started = time.Now().UnixMilli()
 	started.Alone = started.Suspect() // slots.start runs a suspected poison task in isolation
 	path := task.AssignmentPath(a.instance, a.task)
-	pause := coordinator.Backoff{First: minBackoff, Most: maxBackoff}
-	for {
-		err := tryMarkStarted(ctx, s, path, started, a.fence)
-		switch {
-		case err == nil:
-			a.assigned = started
-			return nil
-		case !attempts.IsTemporary(err) || ctx.Err() != nil:
-			return fmt.Errorf("mark %s as started: %w", path, err)
-		}
-		if err := pause.Wait(ctx); err != nil {
-			return fmt.Errorf("mark %s as started: %w", path, err)
-		}
+	err := attempts.RetryTemporary(ctx, func() error { return tryMarkStarted(ctx, s, path, started, a.fence) })
+	if err != nil {
+		return fmt.Errorf("mark %s as started: %w", path, err)
 	}
+	a.assigned = started
+	return nil
 }
 
 // tryMarkStarted writes the start mark to the assignment, provided that the assignment's creation

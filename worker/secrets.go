@@ -36,19 +36,18 @@ func (w *Worker) authorize(ctx context.Context, a *attempt) error {
 	if a.fault != nil || !needsOwner && a.spec.Seal == "" {
 		return nil
 	}
-	for pause := (coordinator.Backoff{First: minBackoff, Most: maxBackoff}); ; {
+	err := attempts.RetryTemporary(ctx, func() error {
 		err := w.grantAPI(ctx, a)
 		if err == nil && needsOwner {
 			err = w.grantOwner(ctx, a)
 		}
-		if _, refused := errors.AsType[refusal](err); refused {
-			a.fault = err
-			return nil
-		}
-		if !attempts.IsTemporary(err) || pause.Wait(ctx) != nil {
-			return err
-		}
+		return err
+	})
+	if _, refused := errors.AsType[refusal](err); refused {
+		a.fault = err
+		return nil
 	}
+	return err
 }
 
 // grantOwner sets the attempt's account, secrets and exported variables.

@@ -262,9 +262,7 @@ func (v *signalServer) run(ctx context.Context, pending <-chan struct{}) {
 		case <-ctx.Done():
 			return
 		}
-		pause := coordinator.Backoff{First: minBackoff, Most: maxBackoff}
-		for attempts.IsTemporary(v.answer(ctx)) && pause.Wait(ctx) == nil {
-		}
+		_ = attempts.RetryTemporary(ctx, func() error { return v.answer(ctx) })
 	}
 }
 
