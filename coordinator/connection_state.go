@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator/zkconn"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 )
 
 // A transport carries the requests of one session across reconnects. It limits the requests in flight, renews the
@@ -120,14 +121,6 @@ func (t *transport) awaitConnection(ctx context.Context) error {
 	}
 }
 
-// signal performs a non-blocking send, so signals to a busy receiver are coalesced.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // notConnected returns an ErrNoServer with the last connection error. ctx must have ended.
 func (t *transport) notConnected(ctx context.Context) error {
 	if err := t.dialer.Err(); err != nil {
@@ -211,7 +204,7 @@ func (c *connTracker) setConnected() {
 		close(c.connected)
 	}
 	c.mu.Unlock()
-	signal(c.reconnected)
+	wakeup.Send(c.reconnected)
 }
 
 // setDisconnected makes new requests wait. It reports whether the session was connected.

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 )
 
 // Session is one ZooKeeper session. Its ephemeral znodes live as long as the session, across any
@@ -124,7 +126,7 @@ func (s *Session) Renewed() <-chan struct{} { return s.lease.renewed }
 // at most 10 minutes. A change applies from the path's next read. Watches are not affected.
 func (s *Session) SetProbeInterval(d time.Duration) {
 	if old := s.lease.interval.Swap(int64(d)); int64(d) < old && s.lease.slowed.Load() {
-		signal(s.lease.shortened)
+		wakeup.Send(s.lease.shortened)
 	}
 }
 

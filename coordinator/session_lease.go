@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator/zkconn"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 )
 
 // A sessionLease holds what the service has granted: the session's ID, its timeout, and the lease,
@@ -217,7 +218,7 @@ func (t *transport) keepLease(servers int) {
 					}
 					t.lease.extend(l.until)
 					t.conns.synced(probeConn)
-					signal(t.lease.renewed)
+					wakeup.Send(t.lease.renewed)
 				}
 			}
 		}

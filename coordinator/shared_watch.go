@@ -9,6 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator/zkconn"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 )
 
 // A feedSet holds the feeds of a session. Subscribers that follow the same path with the same kind
@@ -93,7 +94,7 @@ func subscribe[T any](ctx context.Context, set *feedSet, src source[T], out chan
 	defer set.mu.Unlock()
 	f, ok := set.byKey[src.key].(*feed[T])
 	if ok {
-		defer signal(f.wake)
+		defer wakeup.Send(f.wake)
 		return f.add(ctx, set, out)
 	}
 	running, stop := context.WithCancel(set.tr.life.ctx)

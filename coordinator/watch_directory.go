@@ -6,13 +6,13 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator/zkconn"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/internal/sys/minheap"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 )
 
 // A Directory selects what [Session.WatchDirectory] watches.
@@ -53,7 +53,9 @@ type ChildRead struct {
 func (s *Session) WatchDirectory(ctx context.Context, d Directory, deliver func(DirectoryUpdate)) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	w := &directoryWatch{Directory: d, s: s, children: make(map[string]*watchedChild), fired: firedReads{ready: make(chan struct{}, 1)}}
+	w := &directoryWatch{
+		Directory: d, s: s, children: make(map[string]*watchedChild), fired: wakeup.NewInbox[*childWatch](),
+	}
 	defer w.close()
 	w.run(ctx, deliver)
 }
@@ -82,7 +84,7 @@ type directoryWatch struct {
 	relistAt atomic.Int64 // the earliest start of the next listing, as an offset from the began field
 	began    time.Time
 
-	fired   firedReads
+	fired   *wakeup.Inbox[*childWatch]
 	pending pendingReads
 	resync  []*watchedChild // the children that the current pass of periodic reads has not covered yet
 }
@@ -136,7 +138,7 @@ func (w *directoryWatch) run(ctx context.Context, deliver func(DirectoryUpdate))
 				return
 			}
 			u = w.applyListing(c)
-		case <-w.fired.ready:
+		case <-w.fired.Ready:
 		case <-due.C:
 		case <-w.Hurry:
 			w.hurry()
@@ -148,7 +150,7 @@ func (w *directoryWatch) run(ctx context.Context, deliver func(DirectoryUpdate))
 		case <-resync.C:
 			resync.Reset(w.scheduleResync())
 		}
-		for _, r := range w.fired.take() {
+		for _, r := range w.fired.Take() {
 			w.schedule(r, w.dueAfterChange(r))
 		}
 		if w.readDue(ctx, &u); w.s.life.ended(ctx) {
@@ -218,7 +220,7 @@ func (w *directoryWatch) add(name string) *watchedChild {
 	for i, read := range reads {
 		r := &c.reads[i]
 		r.Read, r.child, r.missing = read, c, true
-		r.watch, r.onFire = true, func() { w.fired.add(r) }
+		r.watch, r.onFire = true, func() { w.fired.Add(r) }
 		w.s.tr.dialer.ReserveWatch(w.s.reader.root.abs(r.path), 1)
 	}
 	w.children[name] = c
@@ -342,29 +344,6 @@ func (w *directoryWatch) readDue(ctx context.Context, u *DirectoryUpdate) {
 			u.Data = append(u.Data, ChildRead{r.child.name, got})
 		}
 	}
-}
-
-// firedReads collects the reads whose watches have fired. The connection's reader adds to it.
-type firedReads struct {
-	ready chan struct{} // signalled by add
-
-	mu   sync.Mutex // protects the field below
-	list []*childWatch
-}
-
-func (f *firedReads) add(r *childWatch) {
-	f.mu.Lock()
-	f.list = append(f.list, r)
-	f.mu.Unlock()
-	signal(f.ready)
-}
-
-func (f *firedReads) take() []*childWatch {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	list := f.list
-	f.list = nil
-	return list
 }
 
 // pendingReads is a min-heap of reads, ordered by the time at which they are due.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator/zkconn"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -54,7 +55,7 @@ func (s *Session) FollowSequence(ctx context.Context, path, prefix string) <-cha
 func followSequence(ctx context.Context, aw *awaiter, path, prefix string, reads func() bool) <-chan Entries {
 	q := &sequenceWatch{
 		tr: aw.tr, reader: aw.reader, awaits: aw, resync: aw.resync,
-		path: path, prefix: prefix, wantData: reads, box: newMailbox(),
+		path: path, prefix: prefix, wantData: reads, box: wakeup.NewInbox[Entries](),
 	}
 	out := make(chan Entries)
 	if err := checkPath(path+"/"+prefix, true); err != nil {
@@ -81,7 +82,7 @@ func (s *Session) FollowTasksAndRead(ctx context.Context, reads func() bool) <-c
 }
 
 // A sequenceWatch follows one directory of sequential znodes for one receiver. The run method puts
-// updates into the mailbox (the box field), and the deliver method forwards them to the receiver.
+// updates into the inbox (the box field), and the deliver method forwards them to the receiver.
 // The fields after box are owned by the run method's goroutine.
 type sequenceWatch struct {
 	tr     *transport
@@ -91,7 +92,7 @@ type sequenceWatch struct {
 
 	path, prefix string
 	wantData     func() bool // reports whether to prefetch the data of new children
-	box          *mailbox
+	box          *wakeup.Inbox[Entries]
 
 	counter  childCounter
 	listedAt time.Time       // when the last listing began
@@ -124,68 +125,23 @@ func (q *sequenceWatch) deliver(ctx context.Context, out chan<- Entries) {
 	defer wg.Wait()
 	defer cancel()
 	wg.Go(func() { q.run(ctx) })
+	var pending Entries
+	var to chan<- Entries // nil while nothing is pending; newer updates are merged until the receiver is ready
 	for {
 		select {
-		case <-q.box.ready:
-			e, ok := q.box.take()
-			if !ok {
-				continue
+		case <-q.box.Ready:
+			for _, e := range q.box.Take() {
+				if to != nil {
+					e = pending.merge(e)
+				}
+				pending, to = e, out
 			}
-			if !q.send(ctx, e, out) {
-				return
-			}
+		case to <- pending:
+			pending, to = Entries{}, nil
 		case <-ctx.Done():
 			return
 		}
 	}
-}
-
-// send sends the update e on the out channel. While the receiver is not ready, newer updates are
-// merged into e. It returns false if ctx has ended.
-func (q *sequenceWatch) send(ctx context.Context, e Entries, out chan<- Entries) bool {
-	for {
-		select {
-		case out <- e:
-			return true
-		case <-q.box.ready:
-			if more, ok := q.box.take(); ok {
-				e = e.merge(more)
-			}
-		case <-ctx.Done():
-			return false
-		}
-	}
-}
-
-// A mailbox holds the updates that sequenceWatch.deliver has not taken yet, merged into a single
-// update.
-type mailbox struct {
-	ready chan struct{} // signalled by put
-
-	mu      sync.Mutex // protects the field below
-	pending *Entries
-}
-
-func newMailbox() *mailbox { return &mailbox{ready: make(chan struct{}, 1)} }
-
-func (m *mailbox) put(e Entries) {
-	m.mu.Lock()
-	if m.pending != nil {
-		e = m.pending.merge(e)
-	}
-	m.pending = &e
-	m.mu.Unlock()
-	signal(m.ready)
-}
-
-func (m *mailbox) take() (e Entries, ok bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.pending == nil {
-		return e, false
-	}
-	e, m.pending = *m.pending, nil
-	return e, true
 }
 
 // merge combines e with a later update. e must not be used afterwards.
@@ -271,7 +227,7 @@ func (q *sequenceWatch) publishList(c Children, read map[string]Got, since time.
 	q.pzxid = c.Stat.Pzxid
 	q.counter.reset(c.Stat, len(c.Names), task.NextSeqAmong(c.Stat.Cversion, c.Stat.NumChildren, q.prefix, c.Names))
 	q.emptyScans, q.noWatch, q.sentNext = idleScans, false, false
-	q.box.put(Entries{Whole: true, Names: c.Names, Exists: c.Exists, Stat: c.Stat, Read: read, ReadSince: since})
+	q.box.Add(Entries{Whole: true, Names: c.Names, Exists: c.Exists, Stat: c.Stat, Read: read, ReadSince: since})
 }
 
 // readList lists the directory and sets a watch on it. A small directory is usually listed because

@@ -99,10 +99,10 @@ func (q *sequenceWatch) readOf(n task.Seq, data bool) Read {
 
 func (q *sequenceWatch) name(n task.Seq) string { return n.Name(q.prefix) }
 
-// publish puts new names and their prefetched data into the mailbox.
+// publish puts new names and their prefetched data into the inbox.
 func (q *sequenceWatch) publish(names []string, read map[string]Got, since time.Time) {
 	if len(names) > 0 {
-		q.box.put(Entries{Names: names, Exists: true, Stat: Stat{Czxid: q.counter.czxid}, Read: read, ReadSince: since})
+		q.box.Add(Entries{Names: names, Exists: true, Stat: Stat{Czxid: q.counter.czxid}, Read: read, ReadSince: since})
 	}
 }
 

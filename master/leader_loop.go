@@ -16,6 +16,7 @@ import (
 	"github.com/mwqueue/mw/internal/record/owners"
 	"github.com/mwqueue/mw/internal/store/outbox"
 	"github.com/mwqueue/mw/internal/store/taskstore"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/master/history"
 	"github.com/mwqueue/mw/master/keys"
@@ -168,10 +169,10 @@ func (l *leader) runRound(writing context.Context) {
 	l.preempt(writing, l.b.Preemptions())
 	l.offerSuccessorRecords()
 	if record, ok := l.b.DueBacklog(); ok {
-		l.backlog.offer(record)
+		wakeup.Replace(l.backlog.latest, record)
 	}
 	if records, changed := l.b.SickWorkers(); changed {
-		l.health.publish(records)
+		wakeup.Replace(l.health.latest, records)
 	}
 	l.logEvents()
 }

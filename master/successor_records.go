@@ -10,6 +10,7 @@ import (
 	"github.com/mwqueue/mw/internal/record/hookhealth"
 	"github.com/mwqueue/mw/internal/record/owners"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/master/board"
 )
 
@@ -32,19 +33,12 @@ func (l *leader) readSuccessorRecords(ctx context.Context) (update, error) {
 
 // offerSuccessorRecords passes the records that are due to saveRecord. It does not block.
 func (l *leader) offerSuccessorRecords() {
-	offer := func(to chan []byte, data []byte) {
-		select {
-		case <-to:
-		default:
-		}
-		to <- data
-	}
 	if list, ok := l.b.DueUsages(); ok {
-		offer(l.usages, owners.EncodeUsages(list))
+		wakeup.Replace(l.usages, owners.EncodeUsages(list))
 	}
 	if list, ok := l.b.DueHookFailures(); ok {
 		data, _ := json.Marshal(list) // strings and valid times always encode
-		offer(l.hooks, data)
+		wakeup.Replace(l.hooks, data)
 	}
 }
 

@@ -39,15 +39,6 @@ func newBacklogPublisher(s *coordinator.Session, term *coordinator.Term, log zer
 	return &backlogPublisher{s: s, term: term, log: log, latest: make(chan backlog.Record, 1), logged: make(map[backlog.Scope]fullness)}
 }
 
-// offer replaces the record that is waiting to be written. It never blocks. Calls must not overlap.
-func (p *backlogPublisher) offer(r backlog.Record) {
-	select {
-	case <-p.latest:
-	default:
-	}
-	p.latest <- r
-}
-
 // run writes the offered records until the term ends.
 func (p *backlogPublisher) run() {
 	ctx := p.term.Context()

@@ -29,15 +29,6 @@ type healthPublisher struct {
 	latest chan map[string][]byte // records that are not written yet; capacity 1
 }
 
-// publish replaces the records to write. It does not block, and must be called from one goroutine.
-func (p healthPublisher) publish(records map[string][]byte) {
-	select {
-	case <-p.latest:
-	default:
-	}
-	p.latest <- records
-}
-
 // run writes records until the term ends.
 func (p healthPublisher) run() {
 	ctx := p.term.Context()

@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/record/gang"
 	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/turns"
@@ -27,8 +28,8 @@ type reader struct {
 	lease    uint64
 	log      zerolog.Logger
 
-	todo  *inbox[*pendingRead]
-	found *inbox[*pendingRead] // completed reads
+	todo  *wakeup.Inbox[*pendingRead]
+	found *wakeup.Inbox[*pendingRead] // completed reads
 }
 
 // batchReader is the part of a session that reader uses.
@@ -79,7 +80,7 @@ func (i *instance) readWith(prefetched map[string]coordinator.Got, list ...*assi
 		}
 		readings = append(readings, g)
 	}
-	i.toRead.add(readings...)
+	i.toRead.Add(readings...)
 }
 
 // run processes queued reads until ctx is done.
@@ -88,12 +89,12 @@ func (r reader) run(ctx context.Context) {
 	for {
 		if len(readings) == 0 {
 			select {
-			case <-r.todo.ready:
+			case <-r.todo.Ready:
 			case <-ctx.Done():
 				return
 			}
 		}
-		for _, g := range r.todo.take() {
+		for _, g := range r.todo.Take() {
 			if g.then == nil { // If g.then is set, the assignment's data was prefetched and has already been handled.
 				g.attempt = nil
 				g.next(coordinator.ReadData(task.AssignmentPath(r.instance, g.assignment.task)), reader.onAssignment)
@@ -121,14 +122,14 @@ func (r reader) advance(ctx context.Context, readings []*pendingRead) (left []*p
 			return nil
 		case err != nil:
 			r.log.Warn().Str("task", string(g.assignment.task)).Err(err).Msg("cannot read assignment; retrying")
-			time.AfterFunc(g.pause.Next(), func() { r.todo.add(g) })
+			time.AfterFunc(g.pause.Next(), func() { r.todo.Add(g) })
 		case g.then != nil:
 			left = append(left, g)
 		default:
 			found = append(found, g)
 		}
 	}
-	r.found.add(found...)
+	r.found.Add(found...)
 	return left
 }
 

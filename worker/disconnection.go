@@ -102,7 +102,7 @@ func (w *Worker) stopSuspended() {
 	defer w.endSuspension()
 	for deadline := time.After(i.stopRuns() + stopSlack); len(i.runs) > 0; {
 		select {
-		case <-w.ended.ready:
+		case <-w.ended.Ready:
 			i.takeEnded()
 		case <-deadline:
 			return

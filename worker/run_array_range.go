@@ -66,7 +66,7 @@ func (i *instance) startUnit(ctx context.Context, cancel context.CancelCauseFunc
 	go func() {
 		e := &attemptEnd{assignment: a, attempt: u, fault: run()}
 		cancel(nil)
-		w.ended.add(e)
+		w.ended.Add(e)
 	}()
 }
 

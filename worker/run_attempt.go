@@ -180,7 +180,7 @@ func (i *instance) start(live context.Context, a *assignment) {
 				e.notStarted = errShareEnded // a share has no record
 			}
 			cancel(nil)
-			w.ended.add(e)
+			w.ended.Add(e)
 		}()
 		return
 	}
@@ -198,7 +198,7 @@ func (i *instance) start(live context.Context, a *assignment) {
 			}
 		}
 		cancel(nil)
-		w.ended.add(e)
+		w.ended.Add(e)
 	})
 }
 

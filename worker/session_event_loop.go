@@ -9,11 +9,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
 	"github.com/mwqueue/mw/worker/turns"
-	"github.com/rs/zerolog"
 )
 
 var (
@@ -63,9 +65,9 @@ type instance struct {
 	slots *slots
 	runs  map[*assignment]context.CancelCauseFunc // the cancel function of each running attempt
 
-	reader reader               // reads assignments; set after registration
-	toRead *inbox[*pendingRead] // from the loop to the reader
-	found  *inbox[*pendingRead] // from the reader to the loop
+	reader reader                      // reads assignments; set after registration
+	toRead *wakeup.Inbox[*pendingRead] // from the loop to the reader
+	found  *wakeup.Inbox[*pendingRead] // from the reader to the loop
 
 	inherited int // number of attempts of earlier instances that are still running, such as slow handlers
 
@@ -103,7 +105,8 @@ func (w *Worker) newInstance(name string, s *coordinator.Session) *instance {
 	i := &instance{
 		w: w, s: s, name: name, number: w.sessions,
 		slots: newSlots(w.cfg.Slots, w.busy), inherited: w.busy, runs: make(map[*assignment]context.CancelCauseFunc),
-		toRead: newInbox[*pendingRead](), found: newInbox[*pendingRead](), reports: make(chan batchResult, maxBatchesInFlight),
+		toRead: wakeup.NewInbox[*pendingRead](), found: wakeup.NewInbox[*pendingRead](),
+		reports: make(chan batchResult, maxBatchesInFlight),
 		updates: make(chan error, 1), values: turns.NewValues(), gone: make(chan *turns.Turn),
 		signalsPending: make(chan struct{}, 1), clusterSizes: make(chan int),
 	}
@@ -261,8 +264,8 @@ func (i *instance) loop(live, stop context.Context, drain <-chan struct{}) error
 		case <-i.w.loans.changed:
 		case <-i.w.blobs.changed:
 			i.store.isCurrent = false
-		case <-i.found.ready:
-		case <-i.w.ended.ready:
+		case <-i.found.Ready:
+		case <-i.w.ended.Ready:
 		case r := <-i.reports:
 			i.handleBatchResult(r)
 		case t := <-i.gone:
@@ -288,7 +291,7 @@ func (i *instance) loop(live, stop context.Context, drain <-chan struct{}) error
 				return errLeaseEnded
 			}
 		}
-		for _, g := range i.found.take() {
+		for _, g := range i.found.Take() {
 			i.handleRead(g)
 		}
 		i.takeEnded()
@@ -310,7 +313,7 @@ const maxEndedStreak = 4
 
 // takeEnded handles the attempts that have finished, and reports whether there were any.
 func (i *instance) takeEnded() bool {
-	ended := i.w.ended.take()
+	ended := i.w.ended.Take()
 	for _, e := range ended {
 		i.handleAttemptEnd(e)
 	}

@@ -26,6 +26,7 @@ import (
 	"github.com/mwqueue/mw/internal/sys/gopool"
 	"github.com/mwqueue/mw/internal/sys/handover"
 	"github.com/mwqueue/mw/internal/sys/portrange"
+	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/worker/cgroup"
 	"github.com/mwqueue/mw/worker/gpu"
@@ -59,7 +60,7 @@ type Worker struct {
 
 	// ended carries finished attempts from their goroutines to the event loop of the current
 	// instance.
-	ended *inbox[*attemptEnd]
+	ended *wakeup.Inbox[*attemptEnd]
 	pool  gopool.Pool // runs attempts and report writers
 
 	turns    *turns.Turns // runs ranges of array elements
@@ -161,7 +162,7 @@ func New(cfg Config) (*Worker, error) {
 		loans: loanTable{changed: make(chan struct{}, 1)},
 
 		cfg: cfg, dir: dir, cgroups: cfg.openCgroups(), listener: listener, advertised: coordinator.Advertise(listener.Addr()),
-		launcher: guard.NewLauncher(cfg.Guard, cfg.Log), ended: newInbox[*attemptEnd](), gpus: gpus, traces: traces,
+		launcher: guard.NewLauncher(cfg.Guard, cfg.Log), ended: wakeup.NewInbox[*attemptEnd](), gpus: gpus, traces: traces,
 		progress: progress.New(), containers: containers, pool: gopool.New(),
 	}
 	w.failures.log, w.healthTracker.changed = cfg.Log, make(chan struct{}, 1)

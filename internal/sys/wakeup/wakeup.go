@@ -8,3 +8,12 @@ func Send(c chan<- struct{}) {
 	default:
 	}
 }
+
+// Replace sends a value in place of the pending one, if any. The channel must have no other sender.
+func Replace[T any](c chan T, latest T) {
+	select {
+	case <-c:
+	default:
+	}
+	c <- latest
+}
