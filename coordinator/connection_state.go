@@ -111,14 +111,7 @@ func (t *transport) awaitConnection(ctx context.Context) error {
 	if isClosed(connected) {
 		return nil
 	}
-	select {
-	case <-connected:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-t.life.ctx.Done():
-		return context.Cause(t.life.ctx)
-	}
+	return receive(ctx, t.life, connected)
 }
 
 // notConnected returns an ErrNoServer with the last connection error. ctx must have ended.
@@ -137,14 +130,12 @@ func (t *transport) close(quick bool) error {
 		return nil
 	}
 	lost := !errors.Is(context.Cause(t.life.ctx), ErrClosed)
-	limit := time.NewTimer(zkconn.CloseTimeout + 50*time.Millisecond)
-	defer limit.Stop()
 	select {
 	case <-t.done:
 		if t.confirmed || lost {
 			return nil
 		}
-	case <-limit.C:
+	case <-time.After(zkconn.CloseTimeout + 50*time.Millisecond):
 		if lost {
 			return nil
 		}

@@ -389,11 +389,9 @@ func (p *participant) withdraw() {
 	}) {
 		return
 	}
-	limit := time.NewTimer(withdrawTimeout)
-	defer limit.Stop()
 	select {
 	case <-gone:
-	case <-limit.C:
+	case <-time.After(withdrawTimeout):
 	}
 }
 

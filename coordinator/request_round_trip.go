@@ -30,14 +30,7 @@ func (t *transport) roundTrip(ctx context.Context, call *zkconn.Call) ([]zkconn.
 			return nil, notExecuted, t.notSent(ctx)
 		}
 	}
-	var reason error
-	select {
-	case <-call.Done():
-	case <-ctx.Done():
-		reason = context.Cause(ctx)
-	case <-t.life.ctx.Done():
-		reason = context.Cause(t.life.ctx)
-	}
+	reason := receive(ctx, t.life, call.Done())
 	if reason != nil && !isClosed(call.Done()) { // a reply takes precedence over a simultaneous cancellation
 		t.life.spawn(func() {
 			<-call.Done()
@@ -126,13 +119,7 @@ func (t *transport) checkLease(ctx context.Context) error {
 	if !time.Now().Before(t.lease.expiry()) {
 		t.lose(fmt.Errorf("%w for %v", errNoAnswer, leaseDuration(t.lease.timeout())))
 	}
-	if t.life.ctx.Err() != nil {
-		return context.Cause(t.life.ctx)
-	}
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	return nil
+	return t.life.cause(ctx)
 }
 
 // notSent returns the error for a request that was not sent because ctx or the session ended. The
@@ -203,35 +190,16 @@ func libCall[T any](ctx context.Context, t *transport, f func(*zk.Conn) (T, erro
 	}) {
 		return none, notExecuted, context.Cause(t.life.ctx)
 	}
-	if reason := t.awaitReply(ctx, answered); reason != nil {
+	waiting, cancel := context.WithTimeoutCause(ctx, 2*t.lease.timeout(), errOverdue)
+	defer cancel()
+	// A reply takes precedence over a simultaneous cancellation.
+	if reason := receive(waiting, t.life, answered); reason != nil && !isClosed(answered) {
 		return none, outcomeUnknown, fmt.Errorf("%w: %w", ErrUnknownOutcome, reason)
 	}
 	if kind, err := t.classify(err); err != nil {
 		return none, kind, err
 	}
 	return v, definite, nil
-}
-
-// awaitReply waits until the "answered" channel is closed. If it gives up before that, it returns
-// the reason.
-func (t *transport) awaitReply(ctx context.Context, answered <-chan struct{}) error {
-	overdue := time.NewTimer(2 * t.lease.timeout())
-	defer overdue.Stop()
-	var reason error
-	select {
-	case <-answered:
-		return nil
-	case <-ctx.Done():
-		reason = context.Cause(ctx)
-	case <-t.life.ctx.Done():
-		reason = context.Cause(t.life.ctx)
-	case <-overdue.C:
-		reason = errOverdue
-	}
-	if isClosed(answered) { // a reply takes precedence over a simultaneous cancellation
-		return nil
-	}
-	return reason
 }
 
 // libReadPath is like libRead, but validates path, applies the chroot, and names the path in

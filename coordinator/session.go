@@ -193,10 +193,13 @@ func (l *lifetime) backoff(ctx context.Context, b *Backoff) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	timer := time.NewTimer(b.Next())
-	defer timer.Stop()
+	return receive(ctx, l, time.After(b.Next()))
+}
+
+// receive waits for a value from c. If ctx or the session ends first, it returns the cause.
+func receive[T any](ctx context.Context, l *lifetime, c <-chan T) error {
 	select {
-	case <-timer.C:
+	case <-c:
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)

@@ -101,10 +101,9 @@ func subscribe[T any](ctx context.Context, set *feedSet, src source[T], out chan
 	f = &feed[T]{source: src, stop: stop, wake: make(chan struct{}, 1)}
 	set.byKey[src.key] = f
 	f.add(ctx, set, out)
-	if set.tr.life.spawn(func() { f.run(running, set) }) {
-		return true
+	if !set.tr.life.spawn(func() { f.run(running, set) }) {
+		f.close()
 	}
-	f.close()
 	return true
 }
 
@@ -244,10 +243,8 @@ func (f *feed[T]) delay(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return ctx.Err() == nil
 	}
-	pause := time.NewTimer(d)
-	defer pause.Stop()
 	select {
-	case <-pause.C:
+	case <-time.After(d):
 	case <-f.wake:
 	case <-ctx.Done():
 		return false
@@ -299,15 +296,11 @@ func (sub *subscriber[T]) put(state T, push *pushSource[T]) {
 }
 
 func (sub *subscriber[T]) close() {
-	sub.discard()
-	close(sub.out)
-}
-
-func (sub *subscriber[T]) discard() {
 	select {
 	case <-sub.out:
 	default:
 	}
+	close(sub.out)
 }
 
 // A pushSource lets the server push new states to a feed, by means of awaits (see [awaiter]). That

@@ -80,19 +80,10 @@ func (s *Session) AwaitAnyChild(ctx context.Context, path string) error {
 		if err != nil || !c.Exists || len(c.Names) > 0 {
 			return err
 		}
-		resync, stop := s.feeds.resync.start(fired != nil)
-		select {
-		case <-fired:
-			if s.life.ctx.Err() == nil {
-				stop()
-				return nil
-			}
-		case <-refreshed:
-		case <-resync:
-		case <-ctx.Done():
-		case <-s.life.ctx.Done():
+		if s.awaits.waitForWatch(ctx, fired, refreshed) && s.life.ctx.Err() == nil {
+			return nil
 		}
-		if stop(); ctx.Err() != nil || s.life.ctx.Err() != nil {
+		if s.life.ended(ctx) {
 			return fmt.Errorf("await %s: %w", path, s.life.cause(ctx))
 		}
 	}
@@ -110,11 +101,7 @@ func (s *Session) AwaitFirstChildren(ctx context.Context, path string, empty Sta
 		_ = s.AwaitAnyChild(ctx, path)
 		return Children{}
 	}
-	select {
-	case <-p.done():
-	case <-ctx.Done():
-	case <-s.life.ctx.Done():
-	}
+	_ = receive(ctx, &s.life, p.done())
 	all, _ := p.finish()
 	if all == nil || all[0].Err != nil {
 		return Children{}
@@ -179,11 +166,7 @@ func (aw *awaiter) readWhenExists(ctx context.Context, reads []Read) []Got {
 		if p == nil {
 			return nil
 		}
-		select {
-		case <-p.done():
-		case <-ctx.Done():
-		case <-aw.tr.life.ctx.Done():
-		}
+		_ = receive(ctx, aw.tr.life, p.done())
 		all, lost := p.finish()
 		if lost && !aw.tr.life.ended(ctx) {
 			continue

@@ -322,9 +322,7 @@ func (q *sequenceWatch) untilNextListing(ctx context.Context, refreshed <-chan s
 func (q *sequenceWatch) awaitChange(ctx context.Context, refreshed <-chan struct{}, resync <-chan time.Time) error {
 	var poll <-chan time.Time
 	if q.changed == nil {
-		timer := time.NewTimer(jitter(pollInterval))
-		defer timer.Stop()
-		poll = timer.C
+		poll = time.After(jitter(pollInterval))
 	}
 	select {
 	case <-q.changed:
