@@ -63,9 +63,11 @@ type logEntry struct {
 	Element
 }
 
-// readLog fills the elements slice with the matching entries of an element log. elements[0]
-// corresponds to the array position given by the first parameter.
-func readLog(log *os.File, first int, elements []logEntry) error {
+// An entryVisitor receives an entry with its encoded record and its stderr, which are valid only during the call.
+type entryVisitor func(e logEntry, record, stderr []byte)
+
+// readLog visits the entries of an element log whose positions are in the given range, oldest first.
+func readLog(log *os.File, of array.Range, visit entryVisitor) error {
 	header := make([]byte, chunkHeader)
 	var payload []byte
 	for at := int64(0); ; {
@@ -75,7 +77,7 @@ func readLog(log *os.File, first int, elements []logEntry) error {
 		size := int64(binary.BigEndian.Uint32(header))
 		from, to := int(binary.BigEndian.Uint32(header[4:])), int(binary.BigEndian.Uint32(header[8:]))
 		at += chunkHeader
-		if from < first+len(elements) && to >= first {
+		if from <= of.Last && to >= of.First {
 			info, err := log.Stat()
 			if err != nil || at+size > info.Size() { // truncated chunk
 				return err
@@ -87,7 +89,7 @@ func readLog(log *os.File, first int, elements []logEntry) error {
 			if crc32.ChecksumIEEE(payload) != binary.BigEndian.Uint32(header[12:]) {
 				return nil
 			}
-			readChunk(log, at, payload, first, elements)
+			readChunk(log, at, payload, of, visit)
 		}
 		at += size
 	}
@@ -100,7 +102,7 @@ func ignoreEOF(err error) error {
 	return err
 }
 
-func readChunk(log *os.File, at int64, payload []byte, first int, elements []logEntry) {
+func readChunk(log *os.File, at int64, payload []byte, of array.Range, visit entryVisitor) {
 	r := chunkReader{payload}
 	instance := string(r.bytes())
 	for len(r.b) > 0 {
@@ -110,12 +112,10 @@ func readChunk(log *os.File, at int64, payload []byte, first int, elements []log
 		}}
 		e.at = at + int64(len(payload)-len(r.b))
 		before := len(r.b)
-		for range 3 {
-			r.bytes()
-		}
+		record, _, stderr := r.bytes(), r.bytes(), r.bytes()
 		e.size = int64(before - len(r.b))
-		if i := e.Position - first; i >= 0 && i < len(elements) {
-			elements[i] = e // later attempts overwrite earlier ones
+		if of.First <= e.Position && e.Position <= of.Last {
+			visit(e, record, stderr)
 		}
 	}
 }
@@ -200,8 +200,11 @@ func (s *Store) getElements(rw http.ResponseWriter, r *http.Request) {
 	}
 	for first := unit.First; first <= unit.Last && err == nil; first += lookupWindow {
 		elements := make([]logEntry, min(lookupWindow, unit.Last-first+1))
+		window := array.Range{First: first, Last: first + len(elements) - 1}
+		// Later attempts overwrite earlier ones.
+		keepLast := func(e logEntry, _, _ []byte) { elements[e.Position-first] = e }
 		for _, log := range logs {
-			err = errors.Join(err, readLog(log, first, elements))
+			err = errors.Join(err, readLog(log, window, keepLast))
 		}
 		for _, e := range elements {
 			if e.size > 0 && err == nil {
@@ -330,7 +333,7 @@ func writeFailures(out io.Writer, logs []*os.File, of array.Range, most int) err
 		if left -= info.Size(); left < 0 {
 			break
 		}
-		if err := f.read(log, of); err != nil {
+		if err := readLog(log, of, f.visit); err != nil {
 			return err
 		}
 	}
@@ -344,47 +347,16 @@ func writeFailures(out io.Writer, logs []*os.File, of array.Range, most int) err
 	return nil
 }
 
-// read adds the failures in one log to the sample.
-func (f *failureSample) read(log *os.File, of array.Range) error {
-	data, err := io.ReadAll(io.NewSectionReader(log, 0, 1<<62))
-	if err != nil {
-		return err
+// visit adds an entry to the sample if its attempt failed.
+func (f *failureSample) visit(e logEntry, record, stderr []byte) {
+	if len(record) == 0 || bytes.Contains(record, []byte(`"outcome":"done"`)) {
+		return
 	}
-	for len(data) > chunkHeader {
-		size := int(binary.BigEndian.Uint32(data))
-		from, to := int(binary.BigEndian.Uint32(data[4:])), int(binary.BigEndian.Uint32(data[8:]))
-		sum := binary.BigEndian.Uint32(data[12:])
-		if data = data[chunkHeader:]; size > len(data) { // truncated chunk
-			return nil
-		}
-		if from <= of.Last && to >= of.First {
-			if crc32.ChecksumIEEE(data[:size]) != sum {
-				return nil
-			}
-			f.readChunk(data[:size], of)
-		}
-		data = data[size:]
-	}
-	return nil
-}
-
-func (f *failureSample) readChunk(payload []byte, of array.Range) {
-	r := chunkReader{payload}
-	instance := string(r.bytes())
-	for len(r.b) > 0 {
-		position, number := int(r.int(uvarint)), int(r.int(uvarint))
-		r.int(binary.Varint)
-		r.int(binary.Varint)
-		record, _, stderr := r.bytes(), r.bytes(), r.bytes()
-		if len(record) == 0 || position < of.First || position > of.Last || bytes.Contains(record, []byte(`"outcome":"done"`)) {
-			continue
-		}
-		f.add(position, number, func() elementLine {
-			line := elementLine{Element: position, Number: number, Attempt: task.ParseAttempt(record)}
-			line.Worker, line.Stderr = instance, lastLine(stderr)
-			return line
-		})
-	}
+	f.add(e.Position, e.Number, func() elementLine {
+		line := elementLine{Element: e.Position, Number: e.Number, Attempt: task.ParseAttempt(record)}
+		line.Worker, line.Stderr = e.instance, lastLine(stderr)
+		return line
+	})
 }
 
 // lastLine returns the last non-blank line, truncated to maxLastLine.

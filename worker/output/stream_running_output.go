@@ -5,8 +5,10 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"maps"
 	"net/http"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -186,11 +188,5 @@ func (a *followers) markLocked(file *os.File) {
 		guard.UnmarkRead(file)
 		return
 	}
-	slowest := int64(-1)
-	for _, at := range of {
-		if slowest < 0 || at < slowest {
-			slowest = at
-		}
-	}
-	guard.MarkRead(file, slowest)
+	guard.MarkRead(file, slices.Min(slices.Collect(maps.Values(of))))
 }
