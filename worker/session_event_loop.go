@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
@@ -351,41 +352,29 @@ func (i *instance) advance(live context.Context, timer *time.Timer) {
 	if i.slots.draining && i.slots.busy == 0 {
 		i.drain() // immediately hand back assignments that arrived during the drain
 	}
-	var wake time.Time // zero means no timer
-	earlier := func(at time.Time) {
-		if wake.IsZero() || at.Before(wake) {
-			wake = at
-		}
-	}
-	if at := i.paceHeartbeats(now); !at.IsZero() {
-		earlier(at)
-	}
+	wake := i.paceHeartbeats(now) // zero means no timer
 	if isReloading {
-		earlier(now.Add(reloadPollInterval))
+		wake = ctxtime.Earliest(wake, now.Add(reloadPollInterval))
 	}
 	if i.store.isDelayed {
-		earlier(i.store.nextUpdate)
+		wake = ctxtime.Earliest(wake, i.store.nextUpdate)
 	}
 	if at, ok := i.slots.due(); ok {
-		earlier(at)
+		wake = ctxtime.Earliest(wake, at)
 		if i.w.backoff.pausing(now) {
-			earlier(i.w.backoff.until)
+			wake = ctxtime.Earliest(wake, i.w.backoff.until)
 		}
 	}
-	if at := i.flushReports(live, now); !at.IsZero() {
-		earlier(at)
-	}
+	wake = ctxtime.Earliest(wake, i.flushReports(live, now))
 	if i.batchesInFlight == 0 {
 		i.deregisterFormer(live)
 		for _, r := range i.w.unreported {
 			if r.notBefore.After(now) { // the report is backing off
-				earlier(r.notBefore)
+				wake = ctxtime.Earliest(wake, r.notBefore)
 			}
 		}
 	}
-	if at := i.updateRegistration(live, now); !at.IsZero() {
-		earlier(at)
-	}
+	wake = ctxtime.Earliest(wake, i.updateRegistration(live, now))
 	if wake.IsZero() {
 		timer.Stop()
 	} else {

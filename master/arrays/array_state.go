@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/record/uncharged"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/internal/sys/minheap"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -289,9 +290,7 @@ func (a *Array) Alarm() (at time.Time) {
 		at = time.UnixMilli(a.backoffs[0].at)
 	}
 	if a.hasUnsaved() && a.saving == nil {
-		if due := a.saved.Add(saveEvery); at.IsZero() || due.Before(at) {
-			at = due
-		}
+		at = ctxtime.Earliest(at, a.saved.Add(saveEvery))
 	}
 	return at
 }

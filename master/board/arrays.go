@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/master/arrays"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -182,19 +183,13 @@ func (t *arrayTable) dirtyArrays() (dirty []task.Seq) {
 // alarmOf returns when an array must be processed again. It returns the zero time if only the result of a
 // read or move can change the array.
 func (t *arrayTable) alarmOf(a *activeArray) (at time.Time) {
-	earliest := func(next time.Time) {
-		if !next.IsZero() && (at.IsZero() || next.Before(at)) {
-			at = next
-		}
-	}
-	earliest(a.due)
-	earliest(a.nextStart)
+	at = ctxtime.Earliest(a.due, a.nextStart)
 	if a.Array == nil && !a.beingRead {
-		earliest(a.parkedUntil)
+		at = ctxtime.Earliest(at, a.parkedUntil)
 	}
 	if a.Array != nil && a.moving == 0 {
 		if next := a.Alarm(); !next.IsZero() {
-			earliest(t.clock.local(next))
+			at = ctxtime.Earliest(at, t.clock.local(next))
 		}
 	}
 	return at

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/record/workerhealth"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -163,9 +164,7 @@ func (t *workerTable) assessHealth() {
 			continue
 		}
 		verdict, state := w.health.Verdict, w.health.State()
-		if at := h.monitor.Assess(&w.health, now); !at.IsZero() && (h.nextTrial.IsZero() || at.Before(h.nextTrial)) {
-			h.nextTrial = at
-		}
+		h.nextTrial = ctxtime.Earliest(h.nextTrial, h.monitor.Assess(&w.health, now))
 		if w.health.Verdict != verdict || w.health.State() != state {
 			w.changed()
 		}

@@ -4,6 +4,8 @@ import (
 	"container/heap"
 	"iter"
 	"time"
+
+	"github.com/mwqueue/mw/internal/sys/minheap"
 )
 
 // A scheduling round visits only the workers that have changed. Code that changes anything from which a
@@ -88,7 +90,7 @@ func (t *workerTable) dropChanges() {
 // resetIndexes discards all derived state, and marks all workers as changed.
 func (t *workerTable) resetIndexes() {
 	t.dropChanges()
-	t.totals, t.timers, t.health = totals{}, [timerKinds]workerTimers{{kind: wakingTimer}, {kind: silentTimer}}, workerHealth{census: t.health.census}
+	t.totals, t.timers, t.health = totals{}, [timerKinds]workerTimers{}, workerHealth{census: t.health.census}
 	for _, w := range t.byName {
 		w.capacity, w.counted, w.timers, w.standing, w.isClearing = w.closedCapacity(), totals{}, [timerKinds]workerTimer{}, standing{}, false
 	}
@@ -106,16 +108,16 @@ func (t *workerTable) refresh(emptying string) {
 		}
 		t.emptying = emptying
 	}
-	for i := range t.timers {
-		t.timers[i].fire(t.clock.now)
+	for kind := range timerKinds {
+		t.fireTimers(kind)
 	}
 	t.updatePools()
 	t.assessHealth()
 	for w := range t.drain(toRefresh) {
 		t.refreshWorker(w)
 	}
-	if due := t.timers[wakingTimer].workers; len(due) > 0 {
-		t.clock.wakeAt(due[0].timers[wakingTimer].at)
+	if due := t.timers[wakingTimer]; len(due) > 0 {
+		t.clock.wakeAt(due[0].at)
 	}
 }
 
@@ -239,68 +241,47 @@ func (t *workerTable) setTimers(w *worker) {
 	for _, a := range w.absences {
 		earliest(&waking, a.until)
 	}
-	t.timers[wakingTimer].set(w, waking)
+	t.setTimer(wakingTimer, w, waking)
 	// Moving a silent timer to a later time costs more than the extra refresh that it saves.
 	if pending := w.timers[silentTimer].at; pending.IsZero() || !w.acceptsUnits() || !silent.IsZero() && silent.Before(pending) {
-		t.timers[silentTimer].set(w, silent)
+		t.setTimer(silentTimer, w, silent)
 	}
 }
 
 // A workerTimer is a worker's entry in a [workerTimers] heap.
 type workerTimer struct {
-	at    time.Time // zero if the worker is not in the heap
-	index int
+	worker *worker
+	at     time.Time // zero if the worker is not in the heap
+	index  int
 }
 
-// workerTimers is a min-heap of the workers that have a timer of one kind.
-type workerTimers struct {
-	kind    timerKind
-	workers []*worker
-}
+// workerTimers is a min-heap of the pending timers of one kind.
+type workerTimers = minheap.Indexed[*workerTimer]
 
-// set starts or moves the worker's timer. The zero time stops it.
-func (h *workerTimers) set(w *worker, at time.Time) {
-	timer := &w.timers[h.kind]
+func (t *workerTimer) Before(other *workerTimer) bool { return t.at.Before(other.at) }
+func (t *workerTimer) SetIndex(i int)                 { t.index = i }
+
+// setTimer starts or moves the worker's timer. The zero time stops it.
+func (t *workerTable) setTimer(kind timerKind, w *worker, at time.Time) {
+	h, timer := &t.timers[kind], &w.timers[kind]
 	old := timer.at
 	switch timer.at = at; {
 	case at.Equal(old):
 	case at.IsZero():
 		heap.Remove(h, timer.index)
 	case old.IsZero():
-		heap.Push(h, w)
+		timer.worker = w
+		heap.Push(h, timer)
 	default:
 		heap.Fix(h, timer.index)
 	}
 }
 
-// fire stops the timers that are due, and marks their workers as changed.
-func (h *workerTimers) fire(now time.Time) {
-	for len(h.workers) > 0 && !now.Before(h.workers[0].timers[h.kind].at) {
-		w := h.workers[0]
-		h.set(w, time.Time{})
+// fireTimers stops the timers that are due, and marks their workers as changed.
+func (t *workerTable) fireTimers(kind timerKind) {
+	for len(t.timers[kind]) > 0 && !t.clock.now.Before(t.timers[kind][0].at) {
+		w := t.timers[kind][0].worker
+		t.setTimer(kind, w, time.Time{})
 		w.changed()
 	}
-}
-
-func (h *workerTimers) Len() int { return len(h.workers) }
-
-func (h *workerTimers) Less(i, j int) bool {
-	return h.workers[i].timers[h.kind].at.Before(h.workers[j].timers[h.kind].at)
-}
-
-func (h *workerTimers) Swap(i, j int) {
-	h.workers[i], h.workers[j] = h.workers[j], h.workers[i]
-	h.workers[i].timers[h.kind].index, h.workers[j].timers[h.kind].index = i, j
-}
-
-func (h *workerTimers) Push(item any) {
-	w := item.(*worker)
-	w.timers[h.kind].index, h.workers = len(h.workers), append(h.workers, w)
-}
-
-func (h *workerTimers) Pop() any {
-	last := len(h.workers) - 1
-	w := h.workers[last]
-	h.workers[last], h.workers = nil, h.workers[:last]
-	return w
 }

@@ -192,7 +192,6 @@ func newWorkerTable(c *clock, events *eventLog, units *unitTable, classes *class
 		clock: c, events: events, units: units, classes: classes,
 		byName: make(map[string]*worker), holders: make(holderIndex), sharers: make(holderIndex), ranges: make(map[task.Seq]map[Unit]bool),
 		parents: make(map[task.Seq]bool),
-		timers:  [timerKinds]workerTimers{{kind: wakingTimer}, {kind: silentTimer}},
 	}
 }
 

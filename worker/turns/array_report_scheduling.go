@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/internal/store/finish"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/internal/sys/wakeup"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -153,28 +154,23 @@ func (s *Turns) flushLocked() {
 func (s *Turns) take(now time.Time) (reports []*report, next time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	earlier := func(at time.Time) {
-		if next.IsZero() || at.Before(next) {
-			next = at
-		}
-	}
 	for _, t := range s.turns {
 		if t.began.IsZero() || !t.cursor.More() {
 			continue
 		}
 		if until := t.began.Add(array.KeepFor); now.Before(until) {
-			earlier(until)
+			next = ctxtime.Earliest(next, until)
 		} else {
 			t.giveBackLocked()
 		}
 	}
 	switch {
 	case s.flush:
-		earlier(now)
+		next = ctxtime.Earliest(next, now)
 	case s.hurry:
-		earlier(s.reported.Add(array.ReportAfter))
+		next = ctxtime.Earliest(next, s.reported.Add(array.ReportAfter))
 	case !s.since.IsZero():
-		earlier(s.since.Add(array.ReportAfter))
+		next = ctxtime.Earliest(next, s.since.Add(array.ReportAfter))
 	}
 	if next.IsZero() || now.Before(next) {
 		return nil, next

@@ -1,4 +1,4 @@
-// Package ctxtime provides time functions that a context can interrupt.
+// Package ctxtime provides a sleep that a context can interrupt, and compares optional deadlines.
 package ctxtime
 
 import (
@@ -20,4 +20,12 @@ func Sleep(ctx context.Context, d time.Duration) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+}
+
+// Earliest returns the earlier of two deadlines. The zero time means no deadline.
+func Earliest(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
 }
