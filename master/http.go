@@ -113,9 +113,9 @@ func (m *Master) View(ctx context.Context) View {
 func (c *candidate) serveQueries(l *direct.Listener) (stop func()) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /tasks", c.findTasks)
-	mux.HandleFunc("GET /queues", c.listQueues)
-	mux.HandleFunc("GET /limits", c.listLimits)
-	mux.HandleFunc("GET /owners", c.listOwners)
+	mux.HandleFunc("GET /queues", boardQuery(c, (*board.Board).Queues))
+	mux.HandleFunc("GET /limits", boardQuery(c, (*board.Board).Limits))
+	mux.HandleFunc("GET /owners", boardQuery(c, (*board.Board).Owners))
 	mux.HandleFunc("GET /startable", c.listStartable)
 	mux.HandleFunc("GET /place", c.findPlace)
 	mux.HandleFunc("GET /holders", c.findHolders)
@@ -174,16 +174,6 @@ func (c *candidate) matchTasks(w http.ResponseWriter, r *http.Request) {
 	c.serveFromBoard(w, r, func(b *board.Board) any {
 		return b.Match(task.Seq(below), queue, r.FormValue("owner"), slices.Contains(states, "waiting"), slices.Contains(states, "held"))
 	})
-}
-
-// listQueues serves GET /queues and responds with a list of [task.QueueState].
-func (c *candidate) listQueues(w http.ResponseWriter, r *http.Request) {
-	c.serveFromBoard(w, r, func(b *board.Board) any { return b.Queues() })
-}
-
-// listOwners serves GET /owners and responds with a list of owners.State.
-func (c *candidate) listOwners(w http.ResponseWriter, r *http.Request) {
-	c.serveFromBoard(w, r, func(b *board.Board) any { return b.Owners() })
 }
 
 // listStartable serves GET /startable?worker=REGISTRATION and responds with a placement.Startable.
@@ -253,9 +243,11 @@ func (c *candidate) serveFromBoard(w http.ResponseWriter, r *http.Request, find 
 	_ = json.NewEncoder(w).Encode(<-reply) // an error means that the client has disconnected
 }
 
-// listLimits serves GET /limits and responds with a list of [task.LimitState].
-func (c *candidate) listLimits(w http.ResponseWriter, r *http.Request) {
-	c.serveFromBoard(w, r, func(b *board.Board) any { return b.Limits() })
+// boardQuery returns the handler of a query without parameters.
+func boardQuery[T any](c *candidate, find func(*board.Board) T) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		c.serveFromBoard(w, r, func(b *board.Board) any { return find(b) })
+	}
 }
 
 // View is a snapshot of the master's state. It is the response of GET /api/board.

@@ -2,7 +2,6 @@ package master
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -140,14 +139,4 @@ func (b *batch) addKeyStarts(moves []board.Move) {
 	if len(starts) > 0 {
 		b.add(last, recordKeyStarts, coordinator.CreateOp(keylimit.StartsPrefix, keylimit.Encode(starts), coordinator.Sequential))
 	}
-}
-
-// createKeyStartsRoot creates the journal's parent if the error shows that it is missing. It reports
-// whether the write should be repeated.
-func (w writer) createKeyStartsRoot(ctx context.Context, err error) bool {
-	if !errors.Is(err, coordinator.ErrNoNode) {
-		return false
-	}
-	err = w.term.Write(ctx, createOp(keylimit.StartsPath, nil))
-	return err == nil || errors.Is(err, coordinator.ErrNodeExists)
 }

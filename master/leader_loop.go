@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/hookhealth"
 	"github.com/mwqueue/mw/internal/record/owners"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/outbox"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/internal/sys/wakeup"
@@ -187,9 +188,6 @@ func cost(moves []board.Move) (sum int) {
 // send starts a multi in the background. The multi is abandoned when the session ends or the given
 // context is cancelled.
 func (l *leader) send(writing context.Context, moves []board.Move) {
-	if len(moves) == 0 {
-		return
-	}
 	l.writing++
 	w := l.writer
 	w.deaths, w.webhooks = l.departures.sending(moves), webhookCandidates(l.b, moves)
@@ -506,18 +504,12 @@ func (l *leader) watchManualTasks(ctx context.Context) {
 // across a failover.
 func (l *leader) readStarts(ctx context.Context) (update, error) {
 	data, stat, err := l.s.Get(ctx, task.LimitsPath)
-	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
-		return nil, err
-	}
-	return func(b *board.Board) { b.StartsRead(task.ParseStarted(data), stat.Mtime) }, nil
+	return func(b *board.Board) { b.StartsRead(task.ParseStarted(data), stat.Mtime) }, lookup.UnlessMissing(err)
 }
 
 // readSettings reads all znodes of a settings directory, such as /queues. A new term must obey
 // these settings even if the watcher has not delivered them yet.
 func (l *leader) readSettings(ctx context.Context, of settings) (update, error) {
 	u, err := l.readDirectory(ctx, coordinator.Directory{Path: of.dir, Data: true})
-	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
-		return nil, err
-	}
-	return func(b *board.Board) { of.apply(b, u) }, nil
+	return func(b *board.Board) { of.apply(b, u) }, lookup.UnlessMissing(err)
 }

@@ -166,7 +166,10 @@ func (r reader) answer(ctx context.Context, q board.Question, first coordinator.
 	}
 	switch {
 	case errors.Is(err, coordinator.ErrNoNode): // the worker may have reported the task between the two reads
-		return r.orTask(ctx, id, r.status(ctx, id))
+		if a := r.status(ctx, id); a.Ended || a.Err != nil {
+			return a
+		}
+		return r.task(ctx, id)
 	case err != nil:
 		return board.Answer{Err: err}
 	}
@@ -179,26 +182,14 @@ func (r reader) answer(ctx context.Context, q board.Question, first coordinator.
 // rangeAssignment reads the assignment of a range of elements, and the array's spec.
 func (r reader) rangeAssignment(ctx context.Context, q board.Question) board.Answer {
 	data, stat, err := r.s.Get(ctx, unitPath(q.Worker, q.Unit))
-	switch {
-	case errors.Is(err, coordinator.ErrNoNode):
-		return board.Answer{}
-	case err != nil:
-		return board.Answer{Err: err}
+	if err != nil {
+		return board.Answer{Err: lookup.UnlessMissing(err)}
 	}
 	a := r.task(ctx, q.Unit.ID())
 	of := array.ParseAssignment(data)
 	a.Assigned, a.Assignment, a.Version, a.Owed = true, of.Assignment, stat.Version, of.Owed
 	a.AssignedAt, a.UpdatedAt = stat.Ctime, stat.Mtime
 	return a
-}
-
-// orTask returns the given answer if it holds a final status or an error. Otherwise it reads the
-// task's spec and attempts.
-func (r reader) orTask(ctx context.Context, id task.ID, a board.Answer) board.Answer {
-	if a.Ended || a.Err != nil {
-		return a
-	}
-	return r.task(ctx, id)
 }
 
 // status reads a task's final status, if it has one.

@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/deaths"
 	"github.com/mwqueue/mw/internal/record/gang"
+	"github.com/mwqueue/mw/internal/record/keylimit"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -62,6 +63,7 @@ func (w writer) execute(ctx context.Context, moves []board.Move) (out []board.Ou
 		b := w.batch(moves, hooks, time.Now().UTC())
 		zxid, err := w.write(ctx, b.ops)
 		refusal, refused := errors.AsType[*coordinator.MultiError](err)
+		refused = refused && refusal.Index < len(b.origins)
 		switch {
 		case err == nil:
 			if len(w.deaths) > 0 {
@@ -75,18 +77,20 @@ func (w writer) execute(ctx context.Context, moves []board.Move) (out []board.Ou
 				return done, nil
 			}
 			return append(out, done...), nil
-		case refused && refusal.Index < len(b.origins) && b.origins[refusal.Index].purpose == createHook:
+		case refused && b.origins[refusal.Index].purpose == createHook:
 			hooks.refused(moves[b.origins[refusal.Index].move].Unit, refusal.Err, w.log)
-		case refused && refusal.Index < len(b.origins) && b.origins[refusal.Index].purpose == createDelivery:
+		case refused && b.origins[refusal.Index].purpose == createDelivery:
 			u := moves[b.origins[refusal.Index].move].Unit
 			w.log.Error().Str("task", string(u.ID())).Err(refusal.Err).Msg("cannot create the webhook delivery; the task ends without it")
 			delete(hooks.deliveries, u)
-		case refused && refusal.Index < len(b.origins) && b.origins[refusal.Index].purpose == recordDeath:
-			if !w.createDeathsRoot(ctx, refusal.Err) {
+		case refused && b.origins[refusal.Index].purpose == recordDeath:
+			if err := w.createRoot(ctx, deaths.Path, refusal.Err); err != nil {
+				w.log.Warn().Str("path", deaths.Path).Err(err).Msg("cannot record a worker's death in the events")
 				w.deaths = nil // recovery must not depend on the records
 			}
-		case refused && refusal.Index < len(b.origins) && b.origins[refusal.Index].purpose == recordKeyStarts && w.createKeyStartsRoot(ctx, refusal.Err):
-		case refused && refusal.Index < len(b.origins):
+		case refused && b.origins[refusal.Index].purpose == recordKeyStarts &&
+			w.createRoot(ctx, keylimit.StartsPath, refusal.Err) == nil:
+		case refused:
 			i, result := b.blame(refusal)
 			if path := refusal.Op.Path(); hasChildren(moves[i], refusal) && !slices.Contains(emptied, path) {
 				emptied = append(emptied, path)
@@ -129,6 +133,17 @@ func (w writer) write(ctx context.Context, ops []coordinator.Op) (zxid int64, er
 		return err
 	})
 	return zxid, err
+}
+
+// createRoot creates a top-level znode if a write was refused for lack of it. It returns nil if the write can be repeated.
+func (w writer) createRoot(ctx context.Context, path string, refusal error) error {
+	if !errors.Is(refusal, coordinator.ErrNoNode) {
+		return refusal
+	}
+	if err := w.term.Write(ctx, createOp(path, nil)); !errors.Is(err, coordinator.ErrNodeExists) {
+		return err
+	}
+	return nil
 }
 
 // splitFailed separates the rejected move at index i from the other moves. If the result blames its

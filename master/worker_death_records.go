@@ -95,18 +95,6 @@ func (ds departures) logCleanStops(b *board.Board, log zerolog.Logger) {
 	}
 }
 
-// createDeathsRoot handles a rejected death record. It creates the records' parent if that is
-// missing, and reports whether the record can be retried.
-func (w writer) createDeathsRoot(ctx context.Context, err error) bool {
-	if errors.Is(err, coordinator.ErrNoNode) {
-		if err = w.term.Write(ctx, createOp(deaths.Path, nil)); err == nil || errors.Is(err, coordinator.ErrNodeExists) {
-			return true
-		}
-	}
-	w.log.Warn().Str("path", deaths.Path).Err(err).Msg("cannot record a worker's death in the events")
-	return false
-}
-
 // trimDeaths deletes the oldest death records in excess of deaths.Keep. After an error, it leaves
 // them for the next call.
 func (w writer) trimDeaths(ctx context.Context) {

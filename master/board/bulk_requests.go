@@ -194,13 +194,7 @@ func (p *planner) visit(q *bulkRequest, u Unit) (closed bool) {
 	// Unlike a single request, a bulk request does not refresh an old read of a waiting task. If
 	// the task has a status by now, the write fails and the task is read then.
 	if r.readAt == 0 || isCancel && w != nil && !b.units.isFresh(r) {
-		if !r.beingRead() {
-			read := Question{Unit: u, Read: SpecFirst}
-			if w != nil {
-				read = Question{Unit: u, Worker: w.name}
-			}
-			b.reads.addUrgent(read)
-		}
+		b.reads.refresh(u, r)
 		return false
 	}
 	if !isCancel && b.directives.holds[u].held == (q.verb == task.ControlHold) {

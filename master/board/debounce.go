@@ -42,9 +42,7 @@ func (p *planner) replace(c replacement) (over bool) {
 		return true
 	case !r.isPending() && r.state != dispatched: // a read or move is outstanding
 	case r.readAt == 0:
-		if !r.beingRead() {
-			b.reads.addUrgent(Question{Unit: c.old, Read: SpecFirst})
-		}
+		b.reads.refresh(c.old, r)
 	case managed != nil && managed.isDue && r.state == awaitingDeps: // the job shows whether the workflow has started
 	case b.suspended[c.old]: // the task has started
 		return true

@@ -40,13 +40,7 @@ func (p *planner) visitEdit(q *bulkRequest, u Unit, r *record) (closed bool) {
 		q.report.Started.Add(uint32(u.Task))
 		return true
 	case r.readAt == 0:
-		if !r.beingRead() {
-			read := Question{Unit: u, Read: SpecFirst}
-			if w := b.workers.holderOf(u, r); w != nil {
-				read = Question{Unit: u, Worker: w.name}
-			}
-			b.reads.addUrgent(read)
-		}
+		b.reads.refresh(u, r)
 	case managed != nil && managed.isDue && r.state == awaitingDeps: // the job shows whether the workflow has started
 	case p.budget > 0:
 		p.add(Move{Kind: Edit, Unit: u, Bulk: true, Directive: q.unit, Edit: q.edit, Attempt: int(r.attempts)})

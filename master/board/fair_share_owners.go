@@ -2,6 +2,7 @@ package board
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/mwqueue/mw/task"
@@ -115,9 +116,7 @@ func (b *Board) describeOwner(of *class, p *task.Place) {
 			levels[c.ownerName] = c.usage.level()
 		}
 	}
-	for name := range levels {
-		p.OwnersAhead = append(p.OwnersAhead, name)
-	}
+	p.OwnersAhead = slices.Collect(maps.Keys(levels))
 	slices.SortFunc(p.OwnersAhead, func(x, y string) int { return cmp.Or(cmp.Compare(levels[x], levels[y]), cmp.Compare(x, y)) })
 	p.OwnersAhead = p.OwnersAhead[:min(len(p.OwnersAhead), positionListed)]
 }

@@ -272,6 +272,17 @@ func (rq *readQueue) addUrgent(q Question) {
 	}
 }
 
+// refresh requests an urgent read of a unit and of its assignment, if any, unless a read is in progress.
+func (rq *readQueue) refresh(u Unit, r *record) {
+	switch w := rq.workers.holderOf(u, r); {
+	case r.beingRead():
+	case w != nil:
+		rq.addUrgent(Question{Unit: u, Worker: w.name})
+	default:
+		rq.addUrgent(Question{Unit: u, Read: SpecFirst})
+	}
+}
+
 // resolve marks a unit as unresolved and queues a read of its state.
 func (rq *readQueue) resolve(q Question, r *record) {
 	rq.units.setState(r, unresolved)

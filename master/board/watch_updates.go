@@ -114,9 +114,8 @@ func (b *Board) WorkersListed(names []string, zxid int64) {
 		return
 	}
 	b.workers.workersZxid = zxid
-	present := make(map[string]bool, len(names))
+	present := setOf(names)
 	for _, name := range names {
-		present[name] = true
 		w := b.workers.get(name)
 		w.setInWorkers(true)
 		if !w.alive && !w.died {
@@ -176,9 +175,8 @@ func (b *Board) AssignListed(names []string, zxid int64) {
 		return
 	}
 	b.workers.assignZxid = zxid
-	present := make(map[string]bool, len(names))
+	present := setOf(names)
 	for _, name := range names {
-		present[name] = true
 		b.workers.get(name).setHasList(true)
 	}
 	for name, w := range b.workers.byName {

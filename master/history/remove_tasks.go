@@ -8,6 +8,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 )
@@ -65,11 +66,8 @@ func (h *History) removalFailed(ctx context.Context, moves []board.Move, err err
 // eraseFromBlock deletes the given tasks from block n.
 func (h *History) eraseFromBlock(ctx context.Context, n task.Seq, targets bulk.Set) error {
 	data, stat, err := h.s.Get(ctx, task.HistoryBlockPath(n))
-	if errors.Is(err, coordinator.ErrNoNode) {
-		return nil
-	}
 	if err != nil {
-		return err
+		return lookup.UnlessMissing(err)
 	}
 	block := task.ParseHistory(n, data)
 	var erased []task.Finished

@@ -260,14 +260,5 @@ func (k *Keeper) isUsed(ctx context.Context, key task.Key, czxid int64, numbers 
 	if key.From != 0 {
 		at, _ = slices.BinarySearchFunc(numbers, key.From, task.Seq.Compare)
 	}
-	for _, n := range numbers[at:] {
-		stat, exists, err := k.s.Exists(ctx, task.Path(n.TaskID()))
-		if errors.Is(err, coordinator.ErrNoAuth) { // a hand-made task
-			continue
-		}
-		if err != nil || exists && stat.Czxid >= czxid {
-			return stat.Czxid == czxid, err
-		}
-	}
-	return false, nil
+	return probeTask(ctx, k.s, numbers[at:], czxid)
 }

@@ -79,12 +79,13 @@ func taskExists(ctx context.Context, s *coordinator.Session, k task.Key, czxid i
 		return false, err
 	}
 	if k.Task == "" {
-		return probeTask(ctx, s, k.From, czxid)
+		numbers := make([]task.Seq, maxProbes)
+		for i := range numbers {
+			numbers[i] = k.From + task.Seq(i)
+		}
+		return probeTask(ctx, s, numbers, czxid)
 	}
-	_, exists, err := s.Exists(ctx, task.Path(k.Task))
-	if errors.Is(err, coordinator.ErrNoAuth) { // only an existing znode has an ACL
-		return true, nil
-	}
+	exists, err := lookup.Exists(ctx, s, task.Path(k.Task))
 	if err != nil || exists {
 		return exists, err
 	}
@@ -97,12 +98,11 @@ func taskExists(ctx context.Context, s *coordinator.Session, k task.Key, czxid i
 // and the submit.
 const maxProbes = 100
 
-// probeTask reports whether a task with the creation zxid czxid exists. It checks up to maxProbes
-// task numbers, starting at the "from" parameter, and stops at the first task whose creation zxid
-// is >= czxid.
-func probeTask(ctx context.Context, s *coordinator.Session, from task.Seq, czxid int64) (bool, error) {
-	for n := range task.Seq(maxProbes) {
-		stat, exists, err := s.Exists(ctx, task.Path((from + n).TaskID()))
+// probeTask reports whether a task with the creation zxid czxid exists. It checks the given
+// task numbers in order, and stops at the first task whose creation zxid is >= czxid.
+func probeTask(ctx context.Context, s *coordinator.Session, numbers []task.Seq, czxid int64) (bool, error) {
+	for _, n := range numbers {
+		stat, exists, err := s.Exists(ctx, task.Path(n.TaskID()))
 		if errors.Is(err, coordinator.ErrNoAuth) { // a hand-made task
 			continue
 		}
