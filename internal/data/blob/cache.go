@@ -14,6 +14,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/mwqueue/mw/internal/sys/filetree"
 )
 
 // A Cache keeps downloaded blobs in a directory, and evicts the least recently used blobs to stay
@@ -171,17 +173,9 @@ func (c *Cache) fill(ctx context.Context, store Store, key string, e *cacheEntry
 	if err := cmp.Or(os.RemoveAll(path), os.MkdirAll(c.dir, 0o700)); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(c.dir, "download-")
-	if err != nil {
-		return err
-	}
-	if err = cmp.Or(downloadTo(ctx, store, key, f), f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		_ = os.Remove(f.Name())
-	}
-	return err
+	return filetree.WriteAtomically(c.dir, "download-", path, func(f *os.File) error {
+		return downloadTo(ctx, store, key, f)
+	})
 }
 
 func downloadTo(ctx context.Context, store Store, key string, to *os.File) error {

@@ -114,23 +114,15 @@ func (d *Dir) makeDirs(dir string) error {
 
 func (d *Dir) write(key string, r io.Reader) error {
 	_ = os.Mkdir(d.path(tempDir), 0o700) // a copy of the store may lack this directory
-	f, err := os.CreateTemp(d.path(tempDir), "")
-	if err != nil {
-		return err
-	}
-	if _, err = io.Copy(f, r); err == nil {
-		err = f.Sync()
-	}
-	if err = cmp.Or(err, f.Close()); err == nil {
-		err = d.makeDirs(path.Dir(key))
-	}
-	if err == nil {
-		err = os.Rename(f.Name(), d.path(key))
-	}
-	if err != nil {
-		_ = os.Remove(f.Name())
-		return err
-	}
+	err := filetree.WriteAtomically(d.path(tempDir), "", d.path(key), func(f *os.File) error {
+		if _, err := io.Copy(f, r); err != nil {
+			return err
+		}
+		if err := f.Sync(); err != nil {
+			return err
+		}
+		return d.makeDirs(path.Dir(key))
+	})
 	// Sync every ancestor, because a concurrent upload may have created it without syncing it yet.
 	for dir := key; dir != "." && err == nil; {
 		dir = path.Dir(dir)

@@ -111,16 +111,9 @@ func (s *Spool) copyOne(number uint64, item Item) (*entry, error) {
 	if err := os.MkdirAll(s.cfg.Dir, 0o700); err != nil {
 		return nil, err
 	}
-	f, err := os.CreateTemp(s.cfg.Dir, partialPrefix)
-	if err != nil {
-		return nil, err
-	}
 	path := filepath.Join(s.cfg.Dir, fileName(number, item))
-	if err = cmp.Or(writeItem(f, item), f.Sync(), f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		_ = os.Remove(f.Name())
+	fill := func(f *os.File) error { return cmp.Or(writeItem(f, item), f.Sync()) }
+	if err := filetree.WriteAtomically(s.cfg.Dir, partialPrefix, path, fill); err != nil {
 		return nil, err
 	}
 	return fileEntry(item, path, time.Now()), nil

@@ -120,3 +120,19 @@ func SyncDir(dir string) error {
 	}
 	return errors.Join(err, d.Close())
 }
+
+// WriteAtomically creates a file with the given prefix in tempDir, calls fill, and renames the file to name. After an
+// error, it removes the file. It syncs neither the file nor a directory.
+func WriteAtomically(tempDir, prefix, name string, fill func(*os.File) error) error {
+	f, err := os.CreateTemp(tempDir, prefix)
+	if err != nil {
+		return err
+	}
+	if err = cmp.Or(fill(f), f.Close()); err == nil {
+		err = os.Rename(f.Name(), name)
+	}
+	if err != nil {
+		_ = os.Remove(f.Name())
+	}
+	return err
+}
