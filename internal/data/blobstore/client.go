@@ -90,10 +90,7 @@ func (c *Client) Settings(ctx context.Context) (Settings, error) {
 
 func (c *Client) readSettings(ctx context.Context) (settings Settings, err error) {
 	err = c.withSession(ctx, func(s *coordinator.Session) error {
-		data, _, err := s.Get(ctx, Path)
-		if settings = parseSettings(data); errors.Is(err, coordinator.ErrNoNode) {
-			return nil
-		}
+		settings, err = loadSettings(ctx, s)
 		return err
 	})
 	return settings, err
@@ -138,6 +135,11 @@ func (c *Client) withSession(ctx context.Context, f func(*coordinator.Session) e
 		}
 	}
 	return err
+}
+
+// retryWithSession is like withSession, but it retries for up to ClientPatience.
+func (c *Client) retryWithSession(ctx context.Context, f func(*coordinator.Session) error) error {
+	return c.Store(ClientPatience).Retry(ctx, func() error { return c.withSession(ctx, f) })
 }
 
 // do sends one request to the store.

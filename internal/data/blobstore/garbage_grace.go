@@ -104,11 +104,7 @@ func (c *collection) classifyArtifacts(ctx context.Context, items map[string]evi
 
 // readRemovals returns the numbers of the tasks that "mw rm" has removed recently.
 func (c *collection) readRemovals(ctx context.Context) (removals []bulk.Set, err error) {
-	names, _, err := listChildren(ctx, c.s, bulk.RemovalsPath)
-	if err != nil {
-		return nil, err
-	}
-	err = readChildren(ctx, c.s, bulk.RemovalsPath, names, func(_ string, got coordinator.Got) error {
+	err = readAllChildren(ctx, c.s, bulk.RemovalsPath, func(_ string, got coordinator.Got) error {
 		if set, err := bulk.ParsePayload(got.Bytes); err == nil && c.usage.Measured.Sub(got.Stat.Ctime) < UnknownGrace {
 			removals = append(removals, set)
 		}

@@ -139,11 +139,7 @@ func (c *Client) Health(ctx context.Context) (h StoreHealth, err error) {
 
 // readHealth returns the health without the workers' uploads.
 func readHealth(ctx context.Context, s *coordinator.Session) (StoreHealth, error) {
-	data, _, err := s.Get(ctx, Path)
-	if errors.Is(err, coordinator.ErrNoNode) {
-		err = nil
-	}
-	settings := parseSettings(data)
+	settings, err := loadSettings(ctx, s)
 	if settings.URL == "" {
 		return StoreHealth{}, err
 	}

@@ -72,11 +72,7 @@ func (v *Service) UseDefault(ctx context.Context, dir string) error {
 // earlier store that dir has, or else an empty store with a new ID. It reports whether it has done so.
 // Only a cluster on a single machine may call it, because another master might have the store.
 func ReplaceMissingDefault(ctx context.Context, s *coordinator.Session, dir string) (replaced bool, err error) {
-	data, _, err := s.Get(ctx, Path)
-	if errors.Is(err, coordinator.ErrNoNode) {
-		return false, nil
-	}
-	settings := parseSettings(data)
+	settings, err := loadSettings(ctx, s)
 	if !settings.Default {
 		return false, err
 	}
@@ -237,8 +233,7 @@ func storeIDs(ctx context.Context, s *coordinator.Session, current string) ([]st
 
 // isServed reports whether a master has announced that it serves the store at root.
 func isServed(ctx context.Context, s *coordinator.Session, root Location) (served bool) {
-	names, _, _ := listChildren(ctx, s, serversPath)
-	_ = readChildren(ctx, s, serversPath, names, func(_ string, got coordinator.Got) error {
+	_ = readAllChildren(ctx, s, serversPath, func(_ string, got coordinator.Got) error {
 		var server serverRecord
 		served = served || json.Unmarshal(got.Bytes, &server) == nil && server.Root == root.URL
 		return nil

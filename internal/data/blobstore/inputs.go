@@ -102,20 +102,18 @@ func (c *Client) Pin(ctx context.Context, root Root) error {
 func (c *Client) writePin(ctx context.Context, root Root, suffix string, create bool) (exists bool, err error) {
 	data := encode(root)
 	pin := pinsPath + "/" + shortHash(data) + suffix
-	err = c.Store(ClientPatience).Retry(ctx, func() error {
-		return c.withSession(ctx, func(s *coordinator.Session) error {
-			for {
-				if _, err := s.Set(ctx, pin, data, coordinator.AnyVersion); !create || !errors.Is(err, coordinator.ErrNoNode) {
-					return err
-				}
-				if stat, _, err := s.Exists(ctx, pinsPath); err != nil || stat.NumChildren >= maxPins {
-					return cmp.Or(err, errTooManyPins)
-				}
-				if _, err := s.Create(ctx, pin, data, coordinator.Persistent); !errors.Is(err, coordinator.ErrNodeExists) {
-					return err
-				}
+	err = c.retryWithSession(ctx, func(s *coordinator.Session) error {
+		for {
+			if _, err := s.Set(ctx, pin, data, coordinator.AnyVersion); !create || !errors.Is(err, coordinator.ErrNoNode) {
+				return err
 			}
-		})
+			if stat, _, err := s.Exists(ctx, pinsPath); err != nil || stat.NumChildren >= maxPins {
+				return cmp.Or(err, errTooManyPins)
+			}
+			if _, err := s.Create(ctx, pin, data, coordinator.Persistent); !errors.Is(err, coordinator.ErrNodeExists) {
+				return err
+			}
+		}
 	})
 	if !create && errors.Is(err, coordinator.ErrNoNode) {
 		return false, nil
@@ -139,14 +137,11 @@ func awaitSweep(ctx context.Context, s *coordinator.Session) error {
 
 // Missing returns the keys of pinned inputs that the store does not have, in the given order.
 func (c *Client) Missing(ctx context.Context, keys []string) (missing []string, err error) {
-	store := c.Store(ClientPatience)
-	err = store.Retry(ctx, func() error {
-		return c.withSession(ctx, func(s *coordinator.Session) error { return awaitSweep(ctx, s) })
-	})
+	err = c.retryWithSession(ctx, func(s *coordinator.Session) error { return awaitSweep(ctx, s) })
 	if err != nil {
 		return nil, err
 	}
-	has, err := gopool.Map(ctx, Concurrency, keys, store.Has)
+	has, err := gopool.Map(ctx, Concurrency, keys, c.Store(ClientPatience).Has)
 	if err != nil || ctx.Err() != nil {
 		return nil, errorOr(ctx, err)
 	}

@@ -129,6 +129,15 @@ type Usage struct {
 // ErrNoStore reports that the cluster has no blob store.
 var ErrNoStore = errors.New(`the cluster has no blob store; an administrator can create one with "mw store set DIR"`)
 
+// loadSettings reads the settings, which are zero if the cluster has never had a store.
+func loadSettings(ctx context.Context, s *coordinator.Session) (Settings, error) {
+	data, _, err := s.Get(ctx, Path)
+	if errors.Is(err, coordinator.ErrNoNode) {
+		err = nil
+	}
+	return parseSettings(data), err
+}
+
 // parseSettings returns the zero Settings for data that mw did not write.
 func parseSettings(data []byte) (s Settings) {
 	if json.Unmarshal(data, &s) != nil || !blob.ValidPath(s.ID) {

@@ -110,30 +110,28 @@ func (r *references) addSpec(of submission, spec []byte) {
 
 // readReferences returns the blobs that znodes refer to. It reads them in the collector's order.
 func (c *Client) readReferences(ctx context.Context) (all references, err error) {
-	err = c.Store(ClientPatience).Retry(ctx, func() error {
-		return c.withSession(ctx, func(s *coordinator.Session) error {
-			all = nil
-			if err := all.readSchedules(ctx, s); err != nil {
-				return err
-			}
-			tree, err := all.readTasks(ctx, s)
-			if err != nil {
-				return err
-			}
-			if err := all.readJournals(ctx, s); err != nil {
-				return err
-			}
-			if err := all.readHistory(ctx, s, tree); err != nil {
-				return err
-			}
-			store, _, err := s.Exists(ctx, Path)
-			for i := range all {
-				if all[i].submitted.Before(store.Ctime) { // the array may have run without a store
-					all[i].elements = 0
-				}
-			}
+	err = c.retryWithSession(ctx, func(s *coordinator.Session) error {
+		all = nil
+		if err := all.readSchedules(ctx, s); err != nil {
 			return err
-		})
+		}
+		tree, err := all.readTasks(ctx, s)
+		if err != nil {
+			return err
+		}
+		if err := all.readJournals(ctx, s); err != nil {
+			return err
+		}
+		if err := all.readHistory(ctx, s, tree); err != nil {
+			return err
+		}
+		store, _, err := s.Exists(ctx, Path)
+		for i := range all {
+			if all[i].submitted.Before(store.Ctime) { // the array may have run without a store
+				all[i].elements = 0
+			}
+		}
+		return err
 	})
 	return all, err
 }
