@@ -30,13 +30,7 @@ func (w *Worker) checkHealthAtStart(ctx context.Context, drain <-chan struct{}) 
 	w.cfg.Log.Info().Stringer("timeout", healthTimeout).Msg("running the health check; the worker registers when it finishes")
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go func() { // exits when the check returns
-		select {
-		case <-drain:
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
+	go onDrain(ctx, drain, cancel) // exits when the check returns
 	w.checkHealth(ctx)
 	return ctx.Err() == nil
 }

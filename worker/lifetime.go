@@ -58,13 +58,7 @@ func (l *lifetime) limit(ctx context.Context, drain <-chan struct{}, run func(co
 	}
 	if l.drain != nil {
 		defer l.setIdle(false)
-		go func(requested <-chan struct{}) { // exits when limit returns
-			select {
-			case <-requested:
-				l.startDrain("")
-			case <-ctx.Done():
-			}
-		}(drain)
+		go onDrain(ctx, drain, func() { l.startDrain("") }) // exits when limit returns
 		drain = l.drain
 	}
 	err := run(ctx, drain)
@@ -72,6 +66,15 @@ func (l *lifetime) limit(ctx context.Context, drain <-chan struct{}, run func(co
 		return nil
 	}
 	return err
+}
+
+// onDrain calls f when a drain is requested, unless ctx is done first.
+func onDrain(ctx context.Context, drain <-chan struct{}, f func()) {
+	select {
+	case <-drain:
+		f()
+	case <-ctx.Done():
+	}
 }
 
 // startDrain starts a graceful shutdown, and logs the reason unless it is empty.

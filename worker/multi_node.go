@@ -17,6 +17,7 @@ import (
 	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/record/gang"
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -113,10 +114,7 @@ func withFarewell(live context.Context, grace time.Duration) (context.Context, f
 	stop := context.AfterFunc(live, func() {
 		defer cancel()
 		if !errors.Is(context.Cause(live), coordinator.ErrSessionLost) {
-			select {
-			case <-time.After(grace + farewellTime):
-			case <-ctx.Done():
-			}
+			_ = ctxtime.Sleep(ctx, grace+farewellTime)
 		}
 	})
 	return ctx, func() { stop(); cancel() }

@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/restorelog"
 	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -268,11 +269,8 @@ func deleteRegistration(ctx context.Context, s registrationClient, instance stri
 // registration is gone.
 func handBackAll(ctx context.Context, s registrationClient, instance string, keep map[task.ID]bool) (n int, err error) {
 	names, _, err := s.Children(ctx, task.AssignmentsPath(instance))
-	if errors.Is(err, coordinator.ErrNoNode) {
-		return 0, nil
-	}
 	if err != nil {
-		return 0, err
+		return 0, lookup.UnlessMissing(err)
 	}
 	ids, cancelled, _ := parseAssignmentNames(names)
 	for _, id := range ids {

@@ -331,13 +331,7 @@ func (w *Worker) connect(ctx context.Context, cfg coordinator.Config, drain <-ch
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	if w.busy == 0 && len(w.unreported) == 0 && !w.turns.Any("") {
-		go func() { // exits when connect returns
-			select {
-			case <-drain:
-				cancel(errDrained)
-			case <-ctx.Done():
-			}
-		}()
+		go onDrain(ctx, drain, func() { cancel(errDrained) }) // exits when connect returns
 	}
 	s, err := coordinator.Connect(ctx, cfg)
 	if err != nil && errors.Is(context.Cause(ctx), errDrained) {

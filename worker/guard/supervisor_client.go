@@ -151,12 +151,10 @@ func (l *Launcher) Revoke(number uint64) {
 	}
 	done := p.awaitRevoked(number)
 	p.write(appendNumber(nil, frameRevoke, number))
-	timeout := time.NewTimer(responseTimeout)
-	defer timeout.Stop()
 	select {
 	case <-done:
 	case <-p.dead:
-	case <-timeout.C:
+	case <-time.After(responseTimeout):
 		l.log.Error().Msg("guard is not responding; killing it")
 		p.kill()
 		<-p.dead

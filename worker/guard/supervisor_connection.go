@@ -300,11 +300,9 @@ func (p *link) kill() { _ = p.cmd.Process.Kill() }
 // for the exit.
 func (p *link) close() {
 	_ = p.in.Close()
-	timeout := time.NewTimer(responseTimeout)
-	defer timeout.Stop()
 	select {
 	case <-p.dead:
-	case <-timeout.C:
+	case <-time.After(responseTimeout):
 		p.kill()
 		<-p.dead
 	}

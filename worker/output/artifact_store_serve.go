@@ -144,13 +144,10 @@ func writeTar(w io.Writer, root *os.Root, how tarOptions) error {
 		}
 		var f *os.File
 		if e.Type().IsRegular() {
-			if f, info, err = openRegular(root, path); err != nil {
+			if f, info, err = openRegular(root, top, path); err != nil {
 				return ignoreDenied(err)
 			}
 			defer f.Close()
-		}
-		if e.Type().IsRegular() && !account.MayRead(top, info) {
-			return nil
 		}
 		mode, modified, link := info.Mode(), info.ModTime(), links.Add(path, info)
 		if !how.metadata {
@@ -188,11 +185,12 @@ func writeTar(w io.Writer, root *os.Root, how tarOptions) error {
 
 // openRegular opens a file that was listed as a regular file. If a command has since replaced it
 // with something else, such as a pipe, the error is fs.ErrPermission.
-func openRegular(root *os.Root, path string) (f *os.File, info fs.FileInfo, err error) {
+// It also refuses a file that the owner of the top directory may not read.
+func openRegular(root *os.Root, top fs.FileInfo, path string) (f *os.File, info fs.FileInfo, err error) {
 	if f, err = root.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0); err != nil {
 		return nil, nil, err
 	}
-	if info, err = f.Stat(); err == nil && !info.Mode().IsRegular() {
+	if info, err = f.Stat(); err == nil && (!info.Mode().IsRegular() || !account.MayRead(top, info)) {
 		err = fs.ErrPermission
 	}
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 	"syscall"
 
 	"github.com/mwqueue/mw/internal/sys/filetree"
-	"github.com/mwqueue/mw/worker/account"
 )
 
 // copyChunk is the number of bytes copied between checks for cancellation.
@@ -70,14 +69,11 @@ type treeCopy struct {
 }
 
 func (c *treeCopy) copyFile(ctx context.Context, name string) error {
-	in, info, err := openRegular(c.from, name)
+	in, info, err := openRegular(c.from, c.top, name)
 	if err != nil {
 		return err
 	}
 	defer in.Close()
-	if !account.MayRead(c.top, info) {
-		return nil
-	}
 	if first := c.links.Add(name, info); first != "" && c.to.Link(first, name) == nil {
 		return nil
 	}
