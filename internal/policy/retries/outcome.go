@@ -102,13 +102,8 @@ func (o Outcome) Retries() []task.ID {
 }
 
 // Unsuccessful returns the elements that need another retry in order to succeed.
-func (o Outcome) Unsuccessful() (ranges []array.Range) {
-	for _, s := range o.Elements {
-		if s.Status != "" && s.Status != task.StatusDone {
-			ranges = AppendRange(ranges, s.Range)
-		}
-	}
-	return ranges
+func (o Outcome) Unsuccessful() []array.Range {
+	return Ranges(o.Elements, func(s Span) bool { return s.Status != "" && s.Status != task.StatusDone })
 }
 
 // Counts returns the number of elements in each state. The elements must be known.

@@ -88,9 +88,6 @@ type Delivery struct {
 	Next     time.Time `json:"next,omitzero"`   // when the next attempt is due
 }
 
-// MaxDeliveryBytes bounds the size of a new delivery, even if JSON escapes all of its text.
-const MaxDeliveryBytes = 16 << 10
-
 // ParseDelivery parses the data of a delivery's znode, given the znode's creation zxid and time.
 // Malformed fields are left zero.
 func ParseDelivery(data []byte, czxid int64, created time.Time) (d Delivery) {
