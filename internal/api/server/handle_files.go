@@ -118,6 +118,7 @@ func (c *call) writeArchive(ctx context.Context, r submit.Result, sums []uint32,
 		}
 		sums = sums[1:]
 		if err = archive.WriteHeader(tarHeader(f)); err == nil {
+			download.Limit(w, data)
 			_, err = io.Copy(archive, data)
 		}
 		return err

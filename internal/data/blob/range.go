@@ -32,8 +32,8 @@ func GetRange(ctx context.Context, b Backend, key string, offset, length int64) 
 // smallBlob is the size up to which a whole blob costs about as much to read as a part of it.
 const smallBlob = 256 << 10
 
-// OpenRange is like [Store.Open], but downloads at most length bytes from an offset. The hash covers
-// only a whole blob, so a part of a blob over 256 KiB is not verified.
+// OpenRange is like [Store.Open], but returns at most length bytes from an offset. The first range of
+// a blob reads the whole blob; see [chunkIndex]. Further ranges read only their own chunks.
 func (s Store) OpenRange(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error) {
 	if err := checkKey(key); err != nil {
 		return nil, err
@@ -53,9 +53,15 @@ func (s Store) OpenRange(ctx context.Context, key string, offset, length int64) 
 		}
 		return io.NopCloser(bytes.NewReader(data[offset : offset+length])), nil
 	}
-	d := &download{ctx: ctx, store: s, key: key, offset: offset, end: offset + length}
-	if err := s.Retry(ctx, d.connect); err != nil {
+	first, last := offset/chunkSize, (offset+length-1)/chunkSize
+	d := &download{ctx: ctx, store: s, key: key, offset: first * chunkSize, end: min((last+1)*chunkSize, size)}
+	sums, err := chunkIndexes.get(key).load(ctx, s)
+	if err == nil {
+		err = s.Retry(ctx, d.connect)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("blob %s: %w", key, err)
 	}
-	return &namedReader{d, d, key}, nil
+	chunks := &chunkReader{from: d, sums: sums[first:], skip: offset % chunkSize}
+	return &namedReader{io.LimitReader(chunks, length), d, key}, nil
 }

@@ -14,8 +14,8 @@
 // # Guarantees
 //
 // Every key ends with the [Ref] of its content. A transfer in either direction withholds the last
-// bytes until the hash has matched, so a receiver never has complete data that is wrong. The
-// exception is [Store.OpenRange], which reads only a part of a blob.
+// bytes until the hash has matched, so a receiver never has complete data that is wrong.
+// [Store.OpenRange] verifies a part of a blob with checksums that it derives from the verified whole.
 package blob
 
 import (

@@ -114,6 +114,15 @@ func Copy(w io.Writer, r io.Reader) error {
 	return err
 }
 
+// Limit prepares r, which holds the next part of a content, for a range that may end within that part.
+// If r has the method Select, it then ends with the range. Otherwise a checksum at the end of r would never be reached.
+func Limit(w io.Writer, r io.Reader) {
+	b, isBody := w.(*body)
+	if source, ok := r.(interface{ Select(offset, length int64) }); ok && isBody {
+		source.Select(0, b.end-b.at)
+	}
+}
+
 // Write discards everything after a gap, so that the producer can finish and explain the loss.
 func (b *body) Write(data []byte) (int, error) {
 	start := b.at

@@ -141,7 +141,7 @@ func TestRegion(t *testing.T) {
 	}
 }
 
-func TestRangeReadsOnlyItsBytes(t *testing.T) {
+func TestRangeReadsOnlyItsChunks(t *testing.T) {
 	server, direct := newStore(t)
 	key, data := content(1 << 20)
 	for _, store := range []blob.Store{direct, throughMaster(t, direct)} {
@@ -154,8 +154,10 @@ func TestRangeReadsOnlyItsBytes(t *testing.T) {
 			return io.ReadAll(r)
 		}
 		server.SetObject("bucket/mw/"+key, data)
+		_, err := read() // The first range verifies the whole blob.
+		check(t, err)
 		server.Inject(func(r s3test.Request) s3test.Fault {
-			if r.Method == "GET" && r.Range != "bytes=5000-5099" {
+			if r.Method == "GET" && r.Range != "bytes=0-65535" {
 				t.Errorf("%T requested the range %q", store.Backend, r.Range)
 			}
 			return s3test.None
