@@ -128,9 +128,9 @@ func (w *Worker) restoreLaunch(a *attempt, s *savedAttempt, cmd *guard.Command) 
 		cmd: cmd, began: s.Began, path: s.Path, dir: s.Dir, stdin: s.Stdin, group: s.Cgroup,
 		scratch: s.Scratch.restore(a.runAs()), jobFiles: s.JobFiles.restore(a.runAs()), jobEnv: s.JobEnv,
 	}
-	if len(s.Inputs) > 0 && l.scratch != nil && l.scratch.isInPlace() {
+	if len(s.Inputs)+len(s.InputRemovals) > 0 && l.scratch != nil && l.scratch.isInPlace() {
 		if root, err := os.OpenRoot(s.Dir); err == nil { // The command may have removed its directory.
-			l.inputs = &placedInputs{root, s.Inputs, s.InputStats, s.InputWarning, s.InputOrigins}
+			l.inputs = &placedInputs{root, s.Inputs, s.InputStats, s.InputWarning, s.InputOrigins, s.InputRemovals}
 		}
 	}
 	if s.Socket != 0 {

@@ -27,7 +27,9 @@ import (
 type inheritance struct {
 	dependencyReader
 	sources map[task.ID]*fileSource
+	removed map[removal]bool
 	entries atomic.Int64
+	withDir task.ID // a source that had no scratch directory, if any
 
 	inherits map[task.ID][]task.After     // the tasks from which each task has inherited directly
 	upstream map[task.ID]map[task.ID]bool // caches upstreamOf
@@ -49,13 +51,16 @@ func (d dependencyReader) listFiles(ctx context.Context, after []task.After) (*f
 		return nil, dependency.MissingError("the task inherits the files of its dependencies, but has none")
 	}
 	h := &inheritance{
-		dependencyReader: d, sources: make(map[task.ID]*fileSource),
+		dependencyReader: d, sources: make(map[task.ID]*fileSource), removed: make(map[removal]bool),
 		inherits: make(map[task.ID][]task.After), upstream: make(map[task.ID]map[task.ID]bool),
 	}
 	for _, a := range after {
 		if err := h.add(ctx, a); err != nil {
 			return nil, err
 		}
+	}
+	if err := h.dropRemoved(ctx, after); err != nil {
+		return nil, err
 	}
 	passed, err := h.newestPassed(ctx)
 	if err == nil {
@@ -64,7 +69,7 @@ func (d dependencyReader) listFiles(ctx context.Context, after []task.After) (*f
 	if err != nil {
 		return nil, err
 	}
-	l := &fileList{passed: passed, origins: make(map[blob.Name]fileOrigin)}
+	l := &fileList{passed: passed, removed: h.newestRemovals(), origins: make(map[blob.Name]fileOrigin)}
 	if l.warning, err = h.dropExpired(ctx, passed); err != nil {
 		return nil, err
 	}
@@ -75,6 +80,10 @@ func (d dependencyReader) listFiles(ctx context.Context, after []task.After) (*f
 			}
 		}
 		l.add(s.files.entries, func(ref blob.Ref) string { return s.files.keys[ref] })
+	}
+	if len(l.entries)+len(passed) == 0 && h.withDir != "" {
+		const format = "no files are inherited: task %s ran with --here or --dir, and only files in a scratch directory are kept"
+		l.warning = cmp.Or(l.warning, fmt.Sprintf(format, h.withDir.Short()))
 	}
 	l.entries, err = blob.NewManifest(l.entries)
 	if _, conflict := errors.AsType[*blob.ConflictError](err); conflict {
@@ -99,6 +108,9 @@ func (h *inheritance) add(ctx context.Context, a task.After) error {
 	if spec.Workflow != nil && h.sources[id] == nil {
 		h.sources[id] = new(fileSource)
 		return h.addSteps(ctx, id)
+	}
+	if spec.Dir != "" {
+		h.withDir = a.Task
 	}
 	var all []task.Artifacts
 	lists := make(map[string]bool)

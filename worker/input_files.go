@@ -121,6 +121,7 @@ type fileList struct {
 
 	origins map[blob.Name]fileOrigin   // has only the inherited entries
 	passed  map[blob.Name][]passedFile // see [fileList.addPassed]
+	removed []removal                  // by earlier tasks of the chain
 }
 
 // add adds a manifest whose blobs are in the given namespace.
@@ -202,6 +203,11 @@ func (w *Worker) listInputs(ctx context.Context, a *attempt) (l fileList, err er
 		l.origins, l.warning = maps.Clone(inherited.origins), inherited.warning
 		l.add(inherited.entries, func(ref blob.Ref) string { return inherited.keys[ref] })
 		l.addPassed(inherited.passed)
+		isRestored := func(r removal) bool { // by a direct dependency on an earlier writer
+			writer := l.origins[r.Path].Task
+			return writer != "" && task.CompareIDs(writer, r.Writer) <= 0
+		}
+		l.removed = slices.DeleteFunc(slices.Clone(inherited.removed), isRestored)
 	}
 	l.entries, err = blob.NewManifest(l.entries)
 	return l, err

@@ -3,6 +3,7 @@ package worker
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -29,6 +30,7 @@ type placedInputs struct {
 	stats   []unix.Stat_t // by index; set only for regular files and directories
 	warning string        // see [fileList]
 	origins []fileOrigin  // by index; nil if nothing is inherited
+	removed []removal     // see [fileList]
 }
 
 // placeInputs copies an attempt's input files into its scratch directory. It returns nil if there
@@ -39,10 +41,10 @@ func (w *Worker) placeInputs(ctx context.Context, a *attempt, dir string) (p *pl
 	}
 	defer a.showTransfer("downloading inputs")()
 	l, err := w.listInputs(ctx, a)
-	if err != nil || len(l.entries) == 0 && l.warning == "" {
+	if err != nil || len(l.entries)+len(l.removed) == 0 && l.warning == "" {
 		return nil, err
 	}
-	p = &placedInputs{warning: l.warning, entries: l.entries, stats: make([]unix.Stat_t, len(l.entries))}
+	p = &placedInputs{warning: l.warning, removed: l.removed, entries: l.entries, stats: make([]unix.Stat_t, len(l.entries))}
 	if len(l.origins) > 0 {
 		for _, e := range l.entries {
 			p.origins = append(p.origins, l.origins[e.Path])
@@ -167,26 +169,33 @@ func (p *placedInputs) finishDirectories(user *syscall.Credential) error {
 
 // removeUnchanged removes the inputs that the command has not changed, so that they are not kept as
 // the task's files. A directory that is not empty stays, with the metadata that the command left.
-// It returns the inherited inputs among them, or nil if the task has inherited nothing.
+// It returns the inherited inputs among them and all removals, or nil if the task has inherited nothing.
 func (p *placedInputs) removeUnchanged() (passed []passedFile) {
 	if len(p.origins) > 0 {
 		passed = []passedFile{}
+	}
+	for _, r := range p.removed {
+		passed = append(passed, r.encode())
 	}
 	// All checks come first, because a removal changes the file's directory and its other hard links.
 	unchanged := make([]bool, len(p.entries))
 	dirs := make(map[string]fs.FileInfo)
 	for i, e := range p.entries {
 		name := string(e.Path)
-		if parent := path.Dir(name); parent != "." && dirs[parent] == nil {
-			continue // the command has removed the parent, or replaced it with a link
+		isInherited := len(p.origins) > 0 && p.origins[i].Task != ""
+		info, err := fs.FileInfo(nil), fs.ErrNotExist // if the command has removed the parent, or replaced it with a link
+		if parent := path.Dir(name); parent == "." || dirs[parent] != nil {
+			info, err = p.root.Lstat(name)
 		}
-		info, err := p.root.Lstat(name)
+		if isInherited && errors.Is(err, fs.ErrNotExist) {
+			passed = append(passed, removal{e.Path, p.origins[i].Task}.encode())
+		}
 		if err != nil || info.Mode().Type() != e.Mode().Type() {
 			continue
 		}
 		unchanged[i] = p.isUnchanged(e, &p.stats[i])
-		if unchanged[i] && passed != nil && p.origins[i].Task != "" {
-			passed = append(passed, passedFile{e, p.origins[i]})
+		if unchanged[i] && isInherited {
+			passed = append(passed, passedFile{Entry: e, Origin: p.origins[i]})
 		}
 		if info.IsDir() {
 			dirs[name] = info

@@ -20,7 +20,8 @@ import (
 // attempt stores a list of such files, so that the next task in the chain inherits them too.
 type passedFile struct {
 	blob.Entry
-	Origin fileOrigin `json:"origin"`
+	Origin  fileOrigin `json:"origin"`
+	Removed bool       `json:"removed,omitempty"` // the entry is a [removal]
 }
 
 // A fileOrigin locates an inherited file. It is zero for other inputs.
@@ -29,6 +30,7 @@ type fileOrigin struct {
 	Key  string  `json:"key,omitempty"`  // the content's key in the blob store
 }
 
+// passedListName in an attempt's error or warning means that the list is lost. The history keeps this text.
 const passedListName = "list of inherited files"
 
 // storePassed uploads the list of the files that an attempt passes on. A nil list needs no upload.
@@ -47,7 +49,7 @@ func (w *Worker) storePassed(live context.Context, a *attempt, files []passedFil
 }
 
 // readPassed returns the files that are in all of the lists with the given keys. An array therefore does not
-// pass on a file that any of its elements has removed.
+// pass on a file that any of its elements has removed. The removals of all lists are added to h.removed.
 func (h *inheritance) readPassed(ctx context.Context, keys map[string]bool) (common []passedFile, _ error) {
 	counts := make(map[blob.Name]int)
 	for key := range keys {
@@ -60,7 +62,9 @@ func (h *inheritance) readPassed(ctx context.Context, keys map[string]bool) (com
 			return nil, fmt.Errorf("%w: %s: %v", blob.ErrMalformed, passedListName, err)
 		}
 		for _, f := range files {
-			if counts[f.Path]++; counts[f.Path] == len(keys) {
+			if f.Removed {
+				h.removed[removal{f.Path, f.Origin.Task}] = true
+			} else if counts[f.Path]++; counts[f.Path] == len(keys) {
 				common = append(common, f)
 			}
 		}

@@ -70,6 +70,7 @@ type savedAttempt struct {
 	Inputs                     []blob.Entry
 	InputStats                 []unix.Stat_t
 	InputOrigins               []fileOrigin
+	InputRemovals              []removal
 	InputWarning               string
 	Socket                     handover.FD
 	SocketPath                 string
@@ -145,6 +146,7 @@ func (c *runningCommand) save(h *handover.Handover) (s savedAttempt, ok bool) {
 	if l.inputs != nil {
 		s.Inputs, s.InputStats, s.InputWarning = l.inputs.entries, l.inputs.stats, l.inputs.warning
 		s.InputOrigins = l.inputs.origins
+		s.InputRemovals = l.inputs.removed
 	}
 	if l.socket != nil {
 		s.Socket, s.SocketPath = l.socket.Save(h), l.socket.Path
