@@ -78,9 +78,30 @@ func (f *Finished) shorten() {
 	if len(a.Steps) > maxInline {
 		a.Steps = nil
 	}
-	for _, text := range []*string{&a.Worker, &a.Addr, &a.Store, (*string)(&a.Outcome), (*string)(&a.SkippedFor), &a.Signal, &a.Error, &a.Warning} {
+	for _, text := range []*string{&a.Worker, &a.Addr, &a.Store, (*string)(&a.Outcome), (*string)(&a.SkippedFor), &a.Signal} {
 		*text = firstBytes(*text, maxFinishedText)
 	}
+	a.Error, a.Warning = shortenMessage(a.Error), shortenMessage(a.Warning)
+}
+
+// shortenMessage truncates an attempt's error or warning, but keeps its [lossMarkers].
+func shortenMessage(text string) string {
+	short := firstBytes(text, maxFinishedText)
+	if short != text && lossMarkers(short) != lossMarkers(text) {
+		return firstBytes(lossMarkers(text)+"; "+text, maxFinishedText)
+	}
+	return short
+}
+
+// lossMarkers returns the phrases of a message by which readers detect missing files; see package lostfiles.
+func lossMarkers(text string) string {
+	var found []string
+	for _, marker := range []string{"files not kept", "files without read permission are omitted", "list of inherited files"} {
+		if strings.Contains(text, marker) {
+			found = append(found, marker)
+		}
+	}
+	return strings.Join(found, "; ")
 }
 
 // dropResult discards the result and records its size in ResultBytes.
@@ -91,7 +112,7 @@ func (a *Attempt) dropResult() { a.Result, a.ResultBytes = nil, max(a.ResultByte
 func (a Attempt) sizes() Attempt {
 	return Attempt{
 		ResultBytes: a.ResultBytes, ResultMasked: a.ResultMasked, StdoutBytes: a.StdoutBytes, StderrBytes: a.StderrBytes,
-		Files: a.Files, Artifacts: a.Artifacts, Elements: a.Elements,
+		Files: a.Files, Artifacts: a.Artifacts, Elements: a.Elements, Error: lossMarkers(a.Error), Warning: lossMarkers(a.Warning),
 	}
 }
 

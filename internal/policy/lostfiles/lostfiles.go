@@ -8,7 +8,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// These texts are part of the record's format.
+// These texts are part of the record's format. The history keeps them when it shortens a record.
 const (
 	NotKept    = "files not kept"                            // in Attempt.Error: all files are missing
 	Unreadable = "files without read permission are omitted" // in Attempt.Warning
