@@ -243,7 +243,10 @@ func (t *groupSubmit) findExisting(ctx context.Context) error {
 // matches reports whether an existing task with the member's idempotency key does the same work.
 func (m Member) matches(old task.Spec) bool {
 	m.Spec.Step = m.Name
-	return slices.ContainsFunc(append(workflow.KeyForms(m.Spec), m.Spec), func(s task.Spec) bool { return equalExceptDependencies(old, s) })
+	return slices.ContainsFunc(append(workflow.KeyForms(m.Spec), m.Spec), func(s task.Spec) bool {
+		return equalExceptDependencies(old, s) ||
+			old.Source(task.EachItem) != "" && workflow.TrimItem(&s) && equalExceptDependencies(old, s)
+	})
 }
 
 // equalExceptDependencies reports whether two specs are equal apart from their dependencies and

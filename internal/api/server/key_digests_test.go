@@ -43,3 +43,26 @@ func TestUnexpandedKeysStillMatch(t *testing.T) {
 	f.expect(201, "task-", "alice", route, `{"key":"load-$day","params":{"day":"2"},`+tasks)
 	must(f.client("alice").TaskWithKey(t.Context(), "step-2"))
 }
+
+// Version 1.1.0 appends no item to the command of a step with "each-from".
+func TestKeysWithoutAppendedItemsStillMatch(t *testing.T) {
+	t.Parallel()
+	c := newFixture(t).client("alice")
+	submit := func(line string, argv ...string) (task.ID, error) {
+		from := []task.StepAfter{{Step: "list", If: task.IfDone, Each: task.EachItem}}
+		run, err := c.SubmitWorkflow(t.Context(), task.Spec{Key: "k", Workflow: &task.Workflow{Plan: []task.Step{
+			{Name: "list", Spec: task.Spec{Shell: "true"}},
+			{Name: "line", Spec: task.Spec{Shell: line}, After: from},
+			{Name: "typed", Spec: task.Spec{Shell: "echo {}"}, After: from},
+			{Name: "argv", Spec: task.Spec{Argv: argv}, After: from},
+		}}})
+		return run.ID, err
+	}
+	old := must(submit("echo\n", "echo"))
+	if id, err := submit("echo {}\n", "echo", "{}"); id != old || err != nil {
+		t.Errorf("got %s and %v, want %s", id, err, old)
+	}
+	if _, err := submit("ls {}\n", "echo", "{}"); err == nil {
+		t.Error("another command matches the key")
+	}
+}

@@ -10,9 +10,67 @@ import (
 )
 
 // KeyForms returns the specs that version 1.1.0 may have built from the same input, the most likely first. That
-// version ignores #! lines and gives hooks fewer settings, and the digests of its idempotency keys must stay
-// valid. The result is empty if neither difference can apply.
-func KeyForms(spec task.Spec) (forms []task.Spec) {
+// version ignores #! lines, gives hooks fewer settings and appends no item to a step's command, and the digests of
+// its idempotency keys must stay valid. The result is empty if no difference can apply.
+func KeyForms(spec task.Spec) []task.Spec {
+	forms := scriptAndHookForms(spec)
+	if len(forms) == 0 {
+		if others := itemForms(spec); len(others) > 0 {
+			return append([]task.Spec{spec}, others...)
+		}
+	}
+	for _, form := range forms {
+		forms = append(forms, itemForms(form)...)
+	}
+	return forms
+}
+
+// maxItemSteps limits the steps whose combinations itemForms returns. Further steps count as one with the last.
+const maxItemSteps = 4
+
+// itemForms returns the forms in which steps with "each-from" lack their final {}. A spec does not record whether
+// the {} was typed or appended, so a workflow has a form for each combination.
+func itemForms(spec task.Spec) (forms []task.Spec) {
+	if spec.Workflow == nil {
+		if spec.Step != "" && spec.AwaitsItems() && TrimItem(&spec) {
+			forms = append(forms, spec)
+		}
+		return forms
+	}
+	var steps []int
+	for i, step := range spec.Workflow.Plan {
+		if slices.ContainsFunc(step.After, func(a task.StepAfter) bool { return a.Each == task.EachItem }) && TrimItem(&step.Spec) {
+			steps = append(steps, i)
+		}
+	}
+	for chosen := 1; chosen < 1<<min(len(steps), maxItemSteps); chosen++ {
+		form, w := spec, *spec.Workflow
+		form.Workflow, w.Plan = &w, slices.Clone(w.Plan)
+		for bit, i := range steps {
+			if chosen&(1<<min(bit, maxItemSteps-1)) != 0 {
+				TrimItem(&w.Plan[i].Spec)
+			}
+		}
+		forms = append(forms, form)
+	}
+	return forms
+}
+
+// TrimItem removes a command's last argument if that is its only placeholder for the item, and reports whether it did.
+func TrimItem(s *task.Spec) bool {
+	if last := len(s.Argv) - 1; last > 0 && s.Argv[last] == "{}" && !slices.ContainsFunc(s.Argv[:last], wholeItem().MatchString) {
+		s.Argv = s.Argv[:last]
+		return true
+	}
+	line := strings.TrimRight(s.Shell, " \t\r\n")
+	if command, ok := strings.CutSuffix(line, " {}"); ok && !wholeItem().MatchString(command) {
+		s.Shell = command + s.Shell[len(line):]
+		return true
+	}
+	return false
+}
+
+func scriptAndHookForms(spec task.Spec) (forms []task.Spec) {
 	if !mayDiffer(&spec) {
 		return nil
 	}

@@ -54,7 +54,7 @@ func readFanOutStep(c *cli.Context, name string, spec *task.Spec) error {
 		if line, err := values.FitShell(spec.Shell, []string{""}); err != nil {
 			noteOnce("warning: step %s does not receive its item: %v", name, err)
 		} else {
-			spec.Shell = line
+			spec.Shell = line + spec.Shell[len(strings.TrimRight(spec.Shell, " \t\r\n")):] // for workflow.TrimItem
 		}
 	}
 	warnValuesAsCode(*spec)
