@@ -90,7 +90,7 @@ func (r *WorkflowRun) StepID(ctx context.Context, name string) (string, error) {
 }
 
 // ErrNoResult reports that a step or an element has no result, usually because it has failed or was skipped.
-// Only the default encoding can detect this. With the [Encoding] option, an empty result is the zero value.
+// If a [Codec] encodes the zero value as no bytes, a missing result is that zero value.
 // If the result type is a pointer or an interface, a missing result is nil instead of an error.
 var ErrNoResult = errors.New("no result: it has failed, was skipped or returned nothing")
 
@@ -133,11 +133,14 @@ func (k *Kind[A, R]) StepResults(ctx context.Context, step string) (results []R,
 	return results, nil
 }
 
-// lacksResult reports whether an encoded result is absent although the kind has results. JSON is never empty.
+// lacksResult reports whether an encoded result is absent although the kind has results.
 func (k *Kind[A, R]) lacksResult(encoded []byte) bool {
-	_, isJSON := k.codec.(jsonCodec)
 	t := reflect.TypeFor[R]()
-	return len(encoded) == 0 && isJSON && t.Size() > 0 && t.Kind() != reflect.Pointer && t.Kind() != reflect.Interface
+	if len(encoded) > 0 || t.Size() == 0 || t.Kind() == reflect.Pointer || t.Kind() == reflect.Interface {
+		return false
+	}
+	zero, err := k.codec.Marshal(*new(R))
+	return len(zero) > 0 || err != nil
 }
 
 var errNoDependency = Permanent(errors.New(

@@ -113,6 +113,11 @@ func testFailedStepsHaveNoResult(t *testing.T, c *mw.Client, serve func(*mw.Mux)
 		if got, err := mw.Define[int, *int]("optional").StepResults(ctx, "some"); err != nil || got[0] != nil || *got[1] != 2 {
 			t.Errorf("pointers: got %v and %v", got, err)
 		}
+		for codec, want := range map[mw.Codec]error{Gob{}: mw.ErrNoResult, lengthCodec{}: nil} {
+			if _, err := mw.Define[int, int]("encoded", mw.Encoding(codec)).StepResult(ctx, "one"); !errors.Is(err, want) {
+				t.Errorf("%T: got %v, want %v", codec, err, want)
+			}
+		}
 		_, err := positive.StepResult(ctx, "zero")
 		return err
 	})

@@ -34,15 +34,15 @@ var (
 		Name: "selectElements", Method: "POST", Path: "/v1/tasks/{id}/elements/select", Role: auth.Viewer, MaxBody: MaxBatchBody, Audience: ForCLI,
 		Summary: "Find the positions of elements by number or state",
 	}
-	LookupElements = Call[ElementQuery, ops.ElementList]{
+	LookupElements = Call[ElementReadQuery, ops.ElementList]{
 		Name: "lookupElements", Method: "POST", Path: "/v1/tasks/{id}/elements/lookup", Role: auth.User, Own: true,
 		Summary: "Get up to 10,000 elements",
 	}
-	ReadElementResults = Stream[ElementQuery, ops.ElementResult, None]{
+	ReadElementResults = Stream[ElementReadQuery, ops.ElementResult, None]{
 		Name: "readElementResults", Method: "POST", Path: "/v1/tasks/{id}/elements/results", Role: auth.User, Own: true, MaxBody: MaxBatchBody,
 		Summary: "Stream the states and results of elements, in order",
 	}
-	ReadElementOutputs = Stream[ElementQuery, ElementLogEntry, MissingOutputs]{
+	ReadElementOutputs = Stream[ElementReadQuery, ElementLogEntry, MissingOutputs]{
 		Name: "readElementOutputs", Method: "POST", Path: "/v1/tasks/{id}/elements/outputs", Role: auth.User, Own: true, MaxBody: MaxBatchBody,
 		Summary: "Stream the output of elements, in order",
 	}
@@ -50,7 +50,7 @@ var (
 		Name: "followElements", Method: "GET", Path: "/v1/tasks/{id}/elements/follow", Role: auth.Viewer,
 		Summary: "Stream the positions of elements as they finish, and then the array's outcome",
 	}
-	WaitElements = Stream[ElementQuery, Spans, None]{
+	WaitElements = Stream[ElementReadQuery, Spans, None]{
 		Name: "waitElements", Method: "POST", Path: "/v1/tasks/{id}/elements/wait", Role: auth.Viewer, MaxBody: MaxBatchBody,
 		Summary: "Wait for elements, and stream their final states",
 	}
@@ -67,6 +67,13 @@ var (
 // An ElementQuery selects elements of the array in the path.
 type ElementQuery struct {
 	RefQuery
+	Body ElementFilter
+}
+
+// An ElementReadQuery selects elements from one run of an array, or from all of its runs.
+type ElementReadQuery struct {
+	RefQuery
+	WithRetries
 	Body ElementFilter
 }
 

@@ -16,7 +16,7 @@ func (c *Client) ElementOutputs(ctx context.Context, s ops.Selection, read func(
 	var skipped []array.Range // Elements that earlier streams passed without any output.
 	var end api.MissingOutputs
 	err = c.retry(ctx, api.Route(api.ReadElementOutputs), func(base string) error {
-		frames, err := openStream(ctx, c, base, api.ReadElementOutputs, elementQuery(s))
+		frames, err := openStream(ctx, c, base, api.ReadElementOutputs, elementReadQuery(s))
 		if err != nil {
 			return err
 		}

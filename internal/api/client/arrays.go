@@ -18,6 +18,11 @@ func elementQuery(s ops.Selection) api.ElementQuery {
 	return api.ElementQuery{RefQuery: api.NewRefQuery(s.Ref), Body: api.ElementFilter{Positions: new(api.NewPositions(s.Ranges)), ByState: s.ByState}}
 }
 
+func elementReadQuery(s ops.Selection) api.ElementReadQuery {
+	in := elementQuery(s)
+	return api.ElementReadQuery{RefQuery: in.RefQuery, Body: in.Body}
+}
+
 // Select implements [ops.Arrays].
 func (c *Client) Select(ctx context.Context, id task.ID, which ...array.Selection) (ops.Selection, error) {
 	in := api.ElementQuery{RefQuery: api.NewRefQuery(ops.Ref{ID: id})}
@@ -36,7 +41,7 @@ func (c *Client) Select(ctx context.Context, id task.ID, which ...array.Selectio
 func (c *Client) Elements(ctx context.Context, s ops.Selection) (all ops.ElementList, err error) {
 	for len(s.Ranges) > 0 {
 		head := s.Head(api.MaxBatch)
-		page, err := call(ctx, c, api.LookupElements, elementQuery(head))
+		page, err := call(ctx, c, api.LookupElements, elementReadQuery(head))
 		if err != nil {
 			return all, err
 		}
@@ -90,7 +95,7 @@ func (c *Client) ElementValue(ctx context.Context, s ops.Selection, position int
 
 // ElementResults implements [ops.Arrays].
 func (c *Client) ElementResults(ctx context.Context, s ops.Selection, read func(ops.ElementResult) error) error {
-	return streamFixedItems(ctx, c, api.ReadElementResults, elementQuery(s), read)
+	return streamFixedItems(ctx, c, api.ReadElementResults, elementReadQuery(s), read)
 }
 
 // A positionSet holds the elements that the caller has received, so that a restarted stream does
@@ -139,7 +144,7 @@ func (c *Client) FollowElements(ctx context.Context, s ops.Selection, ordered bo
 // WaitElements implements [ops.Arrays].
 func (c *Client) WaitElements(ctx context.Context, s ops.Selection, finished func([]ops.Span) error) error {
 	var seen positionSet
-	_, err := stream(ctx, c, api.WaitElements, fixed(elementQuery(s)), func(batch api.Spans) error {
+	_, err := stream(ctx, c, api.WaitElements, fixed(elementReadQuery(s)), func(batch api.Spans) error {
 		var spans []ops.Span
 		for _, span := range batch.Spans {
 			for _, r := range seen.add(array.Range{First: span.First, Last: span.Last}) {

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/mwqueue/mw/internal/ops"
 )
 
 func TestLongDownloadsHaveLengthsAndResume(t *testing.T) {
@@ -30,6 +32,14 @@ func TestLongDownloadsHaveLengthsAndResume(t *testing.T) {
 		}
 		f.expect(200, whole.text, "alice", line, "", "Range", "bytes=5-", "If-Range", `"other"`)
 	}
+}
+
+func TestResultOfFailedTaskHasWarning(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	id := f.submit("alice", `{"run": "echo half > $MW_RESULT; exit 1"}`)
+	must(f.client("alice").Wait(t.Context(), ops.Ref{ID: id}))
+	f.expectWarning("ended as failed", "GET /v1/tasks/"+id.Short()+"/result")
 }
 
 func TestLostOutputFailsBeforeTheBody(t *testing.T) {

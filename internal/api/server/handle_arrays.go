@@ -33,8 +33,8 @@ func (s *Server) routeArrays() {
 	handle(s, api.SelectElements, withElements(func(_ *call, _ context.Context, s ops.Selection) (api.Selection, error) {
 		return api.NewSelection(s), nil
 	}))
-	handle(s, api.LookupElements, func(c *call, ctx context.Context, in api.ElementQuery) (ops.ElementList, error) {
-		repaired, s, err := c.selectInRuns(ctx, in.RefQuery, in.Body, false)
+	handle(s, api.LookupElements, func(c *call, ctx context.Context, in api.ElementReadQuery) (ops.ElementList, error) {
+		repaired, s, err := c.selectInRuns(ctx, in.RefQuery, in.Body, in.Retries)
 		if err != nil {
 			return ops.ElementList{}, err
 		}
@@ -52,14 +52,10 @@ func (s *Server) routeArrays() {
 		})(c, ctx, in)
 	})
 	handleStream(s, api.ReadElementResults, (*call).readElementResults)
-	handleStream(s, api.ReadElementOutputs, streamElements((*call).readElementOutputs))
+	handleStream(s, api.ReadElementOutputs, (*call).readElementOutputs)
 	handleStream(s, api.FollowElements, (*call).followElements)
-	handleStream(s, api.WaitElements, streamElements((*call).waitElements))
-	handleStream(s, api.CancelElements, streamElements(func(c *call, ctx context.Context, s ops.Selection, send func(api.ElementReport) error) (api.None, error) {
-		return acknowledge(c.queue.CancelElements(ctx, s, func(name string, err error) error {
-			return send(api.ElementReport{ID: name, Error: api.NewProblem(err)})
-		}))
-	}))
+	handleStream(s, api.WaitElements, (*call).waitElements)
+	handleStream(s, api.CancelElements, (*call).cancelElements)
 }
 
 // withElements adapts a handler that needs the selected elements.
@@ -73,15 +69,14 @@ func withElements[Out any](serve func(*call, context.Context, ops.Selection) (Ou
 	}
 }
 
-// streamElements is like withElements, for a stream.
-func streamElements[Item, End any](serve func(*call, context.Context, ops.Selection, func(Item) error) (End, error)) func(*call, context.Context, api.ElementQuery, func(Item) error) (End, error) {
-	return func(c *call, ctx context.Context, in api.ElementQuery, send func(Item) error) (end End, err error) {
-		s, err := c.selectElements(ctx, in.RefQuery, in.Body)
-		if err != nil {
-			return end, err
-		}
-		return serve(c, ctx, s, send)
+func (c *call) cancelElements(ctx context.Context, in api.ElementQuery, send func(api.ElementReport) error) (api.None, error) {
+	s, err := c.selectElements(ctx, in.RefQuery, in.Body)
+	if err != nil {
+		return acknowledge(err)
 	}
+	return acknowledge(c.queue.CancelElements(ctx, s, func(name string, err error) error {
+		return send(api.ElementReport{ID: name, Error: api.NewProblem(err)})
+	}))
 }
 
 func (c *call) selectElements(ctx context.Context, of api.RefQuery, f api.ElementFilter) (ops.Selection, error) {
@@ -150,8 +145,8 @@ func (c *call) getElementValues(ctx context.Context, in api.ValuesQuery) (out ap
 	return out, err
 }
 
-func (c *call) readElementResults(ctx context.Context, in api.ElementQuery, send func(ops.ElementResult) error) (api.None, error) {
-	switch repaired, s, err := c.selectInRuns(ctx, in.RefQuery, in.Body, false); {
+func (c *call) readElementResults(ctx context.Context, in api.ElementReadQuery, send func(ops.ElementResult) error) (api.None, error) {
+	switch repaired, s, err := c.selectInRuns(ctx, in.RefQuery, in.Body, in.Retries); {
 	case err != nil:
 		return acknowledge(err)
 	case repaired != nil:
@@ -161,20 +156,33 @@ func (c *call) readElementResults(ctx context.Context, in api.ElementQuery, send
 	}
 }
 
-func (c *call) readElementOutputs(ctx context.Context, s ops.Selection, send func(api.ElementLogEntry) error) (api.MissingOutputs, error) {
+func (c *call) readElementOutputs(ctx context.Context, in api.ElementReadQuery, send func(api.ElementLogEntry) error) (api.MissingOutputs, error) {
+	repaired, s, err := c.selectInRuns(ctx, in.RefQuery, in.Body, in.Retries)
+	parts := []ops.Selection{s}
+	if err == nil && repaired != nil {
+		parts, err = ops.SplitByRun(ctx, c.queue, s)
+	}
+	if err != nil {
+		return api.MissingOutputs{}, err
+	}
 	buffer := make([]byte, maxFrameData)
 	copyStream := func(stream submit.Stream, from io.Reader) {
 		// The error is ignored: a failed write cancels ctx, and ElementOutputs returns read errors.
 		_, _ = io.CopyBuffer(frameWriter(func(data []byte) error { return send(api.ElementLogEntry{Stream: stream, Data: data}) }), from, buffer)
 	}
-	missing, err := c.queue.ElementOutputs(ctx, s, func(e ops.ElementOutput, stdout, stderr io.Reader) error {
+	sendOutput := func(e ops.ElementOutput, stdout, stderr io.Reader) error {
 		if err := send(api.ElementLogEntry{Element: &e}); err != nil {
 			return err
 		}
 		copyStream(submit.Stdout, stdout)
 		copyStream(submit.Stderr, stderr)
 		return nil
-	})
+	}
+	var missing []array.Range
+	for i := 0; i < len(parts) && ctx.Err() == nil; i++ {
+		gaps, cause := c.queue.ElementOutputs(ctx, parts[i], sendOutput)
+		missing, err = append(missing, gaps...), cmp.Or(err, cause)
+	}
 	return api.MissingOutputs{Missing: api.NewPositions(missing), Cause: api.NewProblem(err)}, ctx.Err()
 }
 
@@ -195,8 +203,13 @@ func (c *call) followElements(ctx context.Context, in api.FollowQuery, send func
 	return c.outcome(ctx, r)
 }
 
-func (c *call) waitElements(ctx context.Context, s ops.Selection, send func(api.Spans) error) (api.None, error) {
-	return acknowledge(c.queue.WaitElements(ctx, s, func(spans []ops.Span) error {
+func (c *call) waitElements(ctx context.Context, in api.ElementReadQuery, send func(api.Spans) error) (api.None, error) {
+	repaired, s, err := c.selectStatesInRuns(ctx, in.RefQuery, in.Body, in.Retries)
+	parts := []ops.Selection{s}
+	if err == nil && repaired != nil {
+		parts, err = ops.SplitByRun(ctx, c.queue, s)
+	}
+	sendSpans := func(spans []ops.Span) error {
 		if len(spans) == 0 {
 			return nil
 		}
@@ -205,5 +218,9 @@ func (c *call) waitElements(ctx context.Context, s ops.Selection, send func(api.
 			out.Spans = append(out.Spans, api.Span{First: span.First, Last: span.Last, State: span.Status})
 		}
 		return send(out)
-	}))
+	}
+	for i := 0; i < len(parts) && err == nil; i++ {
+		err = c.queue.WaitElements(ctx, parts[i], sendSpans)
+	}
+	return acknowledge(err)
 }

@@ -94,15 +94,19 @@ func admitInputs(ctx context.Context, spec task.Spec) error {
 }
 
 func (c *call) readElementFiles(ctx context.Context, in api.ElementFilesQuery, send func(api.FileEntry) error) (api.None, error) {
-	s, err := c.selectElements(ctx, in.RefQuery, in.Body)
-	if err == nil && in.Retries {
-		s, err = c.widen(ctx, s, in.Body)
+	var repaired *ops.RepairedArray
+	var s ops.Selection
+	var err error
+	if in.Retries {
+		s, err = c.selectForMerge(ctx, in.RefQuery, in.Body)
+	} else {
+		repaired, s, err = c.selectInRuns(ctx, in.RefQuery, in.Body, false)
 	}
 	if err != nil {
 		return acknowledge(err)
 	}
 	frames := frameWriter(func(data []byte) error { return send(api.FileEntry{Data: data}) })
-	how := ops.FileOptions{PerElement: in.PerElement, Contents: in.Contents, Retries: in.Retries}
+	how := ops.FileOptions{PerElement: in.PerElement, Contents: in.Contents, Retries: in.Retries || repaired != nil}
 	return acknowledge(c.queue.ElementFiles(ctx, s, how, func(f submit.File, content io.Reader) error {
 		err := send(api.FileEntry{File: new(api.NewFile(f))})
 		if err == nil && in.Contents {

@@ -71,11 +71,6 @@ func (c *call) exportElements(ctx context.Context, in api.ExportQuery) error {
 	if err != nil {
 		return err
 	}
-	if repaired == nil {
-		if r, err := ops.ReadRepairedArray(ctx, c.queue, in.ID); err == nil && len(r.Runs) > 1 {
-			c.warn("this is one run of a resumed or retried array; retries=true merges all runs")
-		}
-	}
 	c.asAttachment("array-" + in.ID.Short() + ".csv")
 	return c.sendMeasured(func(w io.Writer) error { return c.writeElementsCSV(ctx, s, repaired != nil, w) })
 }

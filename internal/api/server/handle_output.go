@@ -21,6 +21,9 @@ import (
 func (s *Server) routeOutput() {
 	handleDownload(s, api.GetResult, func(c *call, ctx context.Context, in api.ValueRequest) error {
 		if r, err := c.queue.Result(ctx, ops.Ref{ID: in.ID}); err == nil { // ResultValue reports any error.
+			if r.Status != task.StatusDone {
+				c.warn("the task ended as " + string(r.Status) + ", so its result may be empty or incomplete")
+			}
 			if r.Last.ResultMasked {
 				c.warn(attempts.MaskedResultWarning)
 			}
@@ -45,6 +48,10 @@ func (s *Server) routeOutput() {
 
 // warn adds a warning to the response's header, once.
 func (c *call) warn(text string) {
+	if c.stream != nil { // its keep-alive timer also writes the header
+		c.stream.mu.Lock()
+		defer c.stream.mu.Unlock()
+	}
 	if header := c.w.Header(); !slices.Contains(header.Values(api.WarningHeader), text) {
 		header.Add(api.WarningHeader, text)
 	}

@@ -29,10 +29,7 @@ func (s *Server) routeRetries() {
 	})
 	handleStream(s, api.DistinctTasks, streamIDs(s.queue.Distinct))
 	handleStream(s, api.ReadMergedResults, func(c *call, ctx context.Context, in api.ElementQuery, send func(ops.ElementResult) error) (api.None, error) {
-		_, s, err := c.selectInRuns(ctx, in.RefQuery, in.Body, false)
-		if err == nil {
-			s, err = c.widen(ctx, s, in.Body)
-		}
+		s, err := c.selectForMerge(ctx, in.RefQuery, in.Body)
 		if err != nil {
 			return acknowledge(err)
 		}
@@ -40,10 +37,15 @@ func (s *Server) routeRetries() {
 	})
 }
 
-// widen replaces a retry of some elements with the array that it completes, unless the request selects elements.
-func (c *call) widen(ctx context.Context, s ops.Selection, f api.ElementFilter) (ops.Selection, error) {
-	if f.Positions != nil || len(f.Select) > 0 {
-		return s, nil
+// selectForMerge selects elements for an operation that merges an array with its retries. It replaces a retry of
+// some elements with the array that it completes, unless the request selects only elements of that retry.
+func (c *call) selectForMerge(ctx context.Context, of api.RefQuery, f api.ElementFilter) (ops.Selection, error) {
+	s, isReused, err := c.selectInRun(ctx, of, f)
+	if err == nil && isReused {
+		_, s, err = c.selectInRuns(ctx, of, f, true)
+	}
+	if err != nil || f.Positions != nil || len(f.Select) > 0 {
+		return s, err
 	}
 	whole, _, err := ops.WholeArray(ctx, c.queue, s)
 	if err != nil || whole.ID == s.ID {
@@ -55,16 +57,13 @@ func (c *call) widen(ctx context.Context, s ops.Selection, f api.ElementFilter) 
 	return whole, c.checkOwner(ctx, whole.ID)
 }
 
-// selectRepaired selects elements from all runs of an array. The caller must own each run.
+// selectRepaired selects elements from all runs of an array.
 func (c *call) selectRepaired(ctx context.Context, id task.ID, texts []string) (r ops.RepairedArray, s ops.Selection, err error) {
 	which, err := parseSelections(id, texts)
 	if err != nil {
 		return r, s, err
 	}
 	if r, err = ops.ReadRepairedArray(ctx, c.queue, id); err != nil {
-		return r, s, err
-	}
-	if err := c.checkOwner(ctx, r.Runs...); err != nil {
 		return r, s, err
 	}
 	if r.Gone != "" {
@@ -75,14 +74,26 @@ func (c *call) selectRepaired(ctx context.Context, id task.ID, texts []string) (
 }
 
 // selectInRuns selects elements of one run, and returns a nil array. It merges the array's runs instead if the
-// request asks for that, or names an element that the run has reused.
+// request asks for that, or names an element that the run has reused. The caller must own each run.
 func (c *call) selectInRuns(ctx context.Context, of api.RefQuery, f api.ElementFilter, merge bool) (*ops.RepairedArray, ops.Selection, error) {
+	r, s, err := c.selectStatesInRuns(ctx, of, f, merge)
+	if err == nil && r != nil {
+		err = c.checkOwner(ctx, r.Runs...)
+	}
+	return r, s, err
+}
+
+// selectStatesInRuns is like selectInRuns, for a route that reveals only states and therefore ignores owners.
+func (c *call) selectStatesInRuns(ctx context.Context, of api.RefQuery, f api.ElementFilter, merge bool) (*ops.RepairedArray, ops.Selection, error) {
+	if merge && f.Positions != nil {
+		return nil, ops.Selection{}, invalidf(`"positions" refers to one run; with retries=true, use "select"`)
+	}
 	if !merge {
-		s, err := c.selectElements(ctx, of, f)
-		if err == nil && len(f.Select) > 0 {
-			merge, err = ops.SelectsReused(ctx, c.queue, s)
+		s, isReused, err := c.selectInRun(ctx, of, f)
+		if err == nil && !isReused && f.Positions == nil { // mw's own clients send positions, and merge runs themselves
+			c.warnAboutOtherRuns(ctx, s)
 		}
-		if err != nil || !merge {
+		if err != nil || !isReused {
 			return nil, s, err
 		}
 	}
@@ -91,4 +102,18 @@ func (c *call) selectInRuns(ctx context.Context, of api.RefQuery, f api.ElementF
 		err = ops.ErrNoElements
 	}
 	return &r, s, err
+}
+
+// selectInRun selects elements of one run, and reports whether the request names an element that the run has reused.
+func (c *call) selectInRun(ctx context.Context, of api.RefQuery, f api.ElementFilter) (s ops.Selection, isReused bool, err error) {
+	if s, err = c.selectElements(ctx, of, f); err == nil && len(f.Select) > 0 {
+		isReused, err = ops.SelectsReused(ctx, c.queue, s)
+	}
+	return s, isReused, err
+}
+
+func (c *call) warnAboutOtherRuns(ctx context.Context, s ops.Selection) {
+	if r, err := ops.ReadRepairedArray(ctx, c.queue, s.ID); err == nil && len(r.Runs) > 1 {
+		c.warn("this is one run of a resumed or retried array; under /elements, retries=true merges all runs")
+	}
 }

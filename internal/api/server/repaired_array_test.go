@@ -58,6 +58,32 @@ func TestLongRoutesMergeTheRunsOfAnArray(t *testing.T) {
 	}
 }
 
+func TestLongElementStreamsMergeRuns(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	c := f.client("alice")
+	first := f.submit("alice", `{"run":"echo {} | tee file{}; test {} = 1 || ! mkdir `+t.TempDir()+`/ran","array":"1-2"}`)
+	must(c.Wait(t.Context(), ops.Ref{ID: first}))
+	second := must(c.Resume(t.Context(), first, retries.Changes{}))[0].As.ID
+	must(c.Wait(t.Context(), ops.Ref{ID: second}))
+	ids := []string{`"` + first.Short() + `.1"`, `"` + second.Short() + `.2"`}
+	for route, want := range map[string][]string{
+		"lookup": ids, "results": ids, "outputs": {`"MQo="`, `"Mgo="`}, "files": {"file1", "file2"},
+		"wait": {`"last":0,"state":"done"`, `"last":1,"state":"done"`},
+	} {
+		for _, id := range []task.ID{first, second} {
+			line := "POST /v1/tasks/" + id.Short() + "/elements/" + route
+			f.expectWarning("retries=true", line)
+			f.expect(200, want[0], "alice", line, `{"select":["1"]}`)
+			for _, part := range want {
+				f.expect(200, part, "alice", line+"?retries=true", "")
+				f.expect(200, part, "alice", line+"?retries=true", `{"select":["1-2"]}`)
+			}
+		}
+	}
+	f.expect(200, `"done"`, "bob", "POST /v1/tasks/"+second.Short()+"/elements/wait", `{"select":["1"]}`)
+}
+
 func TestLongReadersOfMaskedResultsAreWarned(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

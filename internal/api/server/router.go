@@ -48,6 +48,7 @@ type call struct {
 	responseCost     int64 // the estimated memory of the response
 	responseReserved int64 // the request's share of the response budget
 
+	stream *liveWriter   // set if the response is a stream
 	wait   *waitState    // set by a wait for one task
 	parked *parkedWriter // nil unless the request has been parked
 }
@@ -100,6 +101,7 @@ func handleStream[In, Item, End any](s *Server, route api.Stream[In, Item, End],
 	register(s, op, func(ctx context.Context, c *call, in In) error {
 		out := newLiveWriter(c.w, api.MediaStream, "\n")
 		defer out.close()
+		c.stream = out
 		if c.parked != nil {
 			out.begin()
 		}

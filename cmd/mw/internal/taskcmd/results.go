@@ -1,7 +1,6 @@
 package taskcmd
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/csv"
@@ -17,7 +16,6 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/store/attempts"
-	"github.com/mwqueue/mw/internal/syntax/mask"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -103,8 +101,8 @@ func showResults(c *cli.Context, client ops.Queue, id task.ID, format string) er
 	if err == nil {
 		_, err = c.App.Writer.Write(result)
 	}
-	if err == nil && bytes.Contains(result, []byte(mask.Replacement)) {
-		err = noteMasking(c.Context, client, id)
+	if err == nil {
+		err = warnAboutResult(c.Context, client, id)
 	}
 	if err == nil && c.Bool("usage") {
 		err = noteUsage(c.Context, client, id)
@@ -112,10 +110,13 @@ func showResults(c *cli.Context, client ops.Queue, id task.ID, format string) er
 	return err
 }
 
-// noteMasking prints a warning if masking has changed a task's result.
-func noteMasking(ctx context.Context, client ops.Queue, id task.ID) error {
-	t, err := client.Describe(ctx, id, ops.Lookups{})
-	if err == nil && t.Last.ResultMasked {
+// warnAboutResult prints a warning if masking has changed a task's result, or if the task did not succeed.
+func warnAboutResult(ctx context.Context, client ops.Queue, id task.ID) error {
+	r, err := client.Result(ctx, ops.Ref{ID: id})
+	if err == nil && r.Status != task.StatusDone {
+		console.Notef("warning: %s ended as %s, so its result may be empty or incomplete", id, r.Status)
+	}
+	if err == nil && r.Last.ResultMasked {
 		console.Notef("warning: %s: %s", id, attempts.MaskedResultWarning)
 	}
 	return err
