@@ -49,7 +49,7 @@ func TestKeysWithoutAppendedItemsStillMatch(t *testing.T) {
 	t.Parallel()
 	c := newFixture(t).client("alice")
 	submit := func(line string, argv ...string) (task.ID, error) {
-		from := []task.StepAfter{{Step: "list", If: task.IfDone, Each: task.EachItem}}
+		from := []task.StepAfter{{Step: 0, If: task.IfDone, Each: task.EachItem}}
 		run, err := c.SubmitWorkflow(t.Context(), task.Spec{Key: "k", Workflow: &task.Workflow{Plan: []task.Step{
 			{Name: "list", Spec: task.Spec{Shell: "true"}},
 			{Name: "line", Spec: task.Spec{Shell: line}, After: from},
