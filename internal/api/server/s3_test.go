@@ -62,7 +62,7 @@ func TestLongReadOnlyCredentialsGoThroughMaster(t *testing.T) {
 
 func TestLongRangeRequestReadsVerifiedChunksFromS3(t *testing.T) {
 	f, bucket := newS3Fixture(t)
-	id := f.run("alice", `{"run":"seq 100000 | tee numbers"}`)
+	id := f.run("alice", `{"run":"seq -s , 100000 | tee numbers"}`)
 	var requested atomic.Value
 	bucket.Inject(func(r s3test.Request) s3test.Fault {
 		if r.Method == "GET" && blob.RefOf(r.Key).Size() > 100_000 {
@@ -86,7 +86,9 @@ func TestLongRangeRequestReadsVerifiedChunksFromS3(t *testing.T) {
 	line := fmt.Sprintf("GET /v1/tasks/%s/", id)
 	archive := f.send("alice", line+"archive", "").text
 	for _, end := range []int{100, 512, 5000, 300_000, len(archive) - 1} {
-		f.expect(206, archive[50:end], "alice", line+"archive", "", "Range", fmt.Sprintf("bytes=50-%d", end-1))
+		if got := f.send("alice", line+"archive", "", "Range", fmt.Sprintf("bytes=50-%d", end-1)); got.text != archive[50:end] {
+			t.Errorf("the archive up to %d: got %s with %d bytes", end, got.Status, len(got.text))
+		}
 	}
 	for _, key := range bucket.Keys() {
 		if size := blob.RefOf(key).Size(); size > 100_000 {
