@@ -11,9 +11,6 @@ import (
 )
 
 func findBrokenPools(f *Facts) (found []Finding, known bool) {
-	if f.Queue == nil {
-		return nil, false
-	}
 	for _, p := range f.Queue.pools {
 		switch {
 		case !p.Active:

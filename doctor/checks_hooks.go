@@ -32,9 +32,6 @@ func (q *Queue) collectHooks(ctx context.Context, _ *coordinator.Session, client
 }
 
 func findHookProblems(f *Facts) (found []Finding, known bool) {
-	if f.Queue == nil {
-		return nil, false
-	}
 	var r hookhealth.Report
 	if known = f.Queue.hooks != nil; known {
 		r = *f.Queue.hooks

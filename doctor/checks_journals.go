@@ -18,9 +18,6 @@ func (q *Queue) collectJournals(ctx context.Context, s *coordinator.Session, _ *
 
 func findJournalProblems(f *Facts) (found []Finding, known bool) {
 	q := f.Queue
-	if q == nil {
-		return nil, false
-	}
 	for _, s := range q.shortages {
 		id := s.Task.Short()
 		found = append(found, Finding{About: id, Text: fmt.Sprintf("task %s has %s", id, s.Usage), Do: "mw status " + id})

@@ -13,8 +13,6 @@ import (
 func findNoMaster(f *Facts) (found []Finding, known bool) {
 	q := f.Queue
 	switch {
-	case q == nil:
-		return nil, false
 	case !q.Leads:
 		found = append(found, Finding{Text: "no master is active, so no task starts", Do: "start mw master on two machines"})
 	case q.Master.Err != nil:
@@ -63,9 +61,6 @@ func (f *Facts) liveWorkers() []Worker {
 }
 
 func findNoWorkers(f *Facts) (found []Finding, known bool) {
-	if f.Queue == nil {
-		return nil, false
-	}
 	workers := f.liveWorkers()
 	closed := slices.DeleteFunc(slices.Clone(workers), func(w Worker) bool { return !w.Draining && !w.Drained })
 	drained := slices.IndexFunc(workers, func(w Worker) bool { return w.Drained })
@@ -90,9 +85,6 @@ const (
 )
 
 func findFailingWorkers(f *Facts) (found []Finding, known bool) {
-	if f.Queue == nil {
-		return nil, false
-	}
 	for _, w := range f.liveWorkers() {
 		c, others := countFailures(f.Queue.Recent, w.Instance)
 		if w.Health == "" && min(c.ended, others.ended) >= minSampleSize && 5*c.failed >= minFailuresInFive*c.ended && 5*others.failed <= others.ended {
@@ -228,9 +220,6 @@ func missingCapabilities(words, known []string) []string {
 }
 
 func findUnenforcedMemory(f *Facts) (found []Finding, known bool) {
-	if f.Queue == nil {
-		return nil, false
-	}
 	asks := slices.IndexFunc(f.Queue.Recent, func(t submit.Task) bool { return t.Spec.Needs[task.Memory] > 0 })
 	if asks < 0 {
 		return nil, true

@@ -6,9 +6,6 @@ import (
 )
 
 func findUnmetNeeds(f *Facts) (found []Finding, known bool) {
-	if f.Queue == nil {
-		return nil, false
-	}
 	for _, s := range f.Queue.Stuck {
 		text := "task " + s.First.Short() + " cannot start: " + s.Why
 		if s.Others > 0 {
@@ -24,9 +21,6 @@ func findUnmetNeeds(f *Facts) (found []Finding, known bool) {
 const forgottenAfter = 24 * time.Hour
 
 func findPausedQueues(f *Facts) (found []Finding, known bool) {
-	if f.Queue == nil {
-		return nil, false
-	}
 	for _, q := range f.Queue.Queues {
 		since := f.Now.Sub(q.Since)
 		if !q.Paused || q.Waiting == 0 && since < forgottenAfter {
@@ -54,9 +48,6 @@ func findDrainedWorkers(f *Facts) (found []Finding, known bool) {
 }
 
 func findBrokenSchedules(f *Facts) (found []Finding, known bool) {
-	if f.Queue == nil {
-		return nil, false
-	}
 	for _, s := range f.Queue.Schedules {
 		why := s.Error
 		if s.Err != nil {

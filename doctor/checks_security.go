@@ -29,9 +29,6 @@ func findBadAccessFile(f *Facts) (found []Finding, known bool) {
 // findOpenService reports whether unauthenticated clients, or clients with any role, can submit
 // tasks and thereby run commands on every worker.
 func findOpenService(f *Facts) (found []Finding, known bool) {
-	if f.Queue == nil {
-		return nil, false
-	}
 	if !f.Queue.OpenToAll {
 		return nil, true
 	}

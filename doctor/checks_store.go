@@ -15,15 +15,12 @@ func (q *Queue) collectStore(ctx context.Context, _ *coordinator.Session, client
 
 // findStoreProblems returns a check for one kind of the blob store's problems.
 func findStoreProblems(kind string) func(*Facts) ([]Finding, bool) {
-	return func(f *Facts) (found []Finding, known bool) {
-		if f.Queue == nil {
-			return nil, false
-		}
+	return ifQueueKnown(func(f *Facts) (found []Finding, known bool) {
 		for _, p := range f.Queue.store.Problems {
 			if p.Kind == kind {
 				found = append(found, Finding{About: f.Queue.store.URL, Text: p.Text(), Do: p.Remedy})
 			}
 		}
 		return found, f.Queue.store.State != blobstore.StateUnknown
-	}
+	})
 }

@@ -31,9 +31,6 @@ func (q *Queue) collectCounter(ctx context.Context, s *coordinator.Session, _ *s
 }
 
 func findExhaustedCounter(f *Facts) (found []Finding, known bool) {
-	if f.Queue == nil {
-		return nil, false
-	}
 	c := f.Queue.counter
 	if text := taskcounter.Warning(uint32(c.next), f.Now.Sub(c.created)); text != "" {
 		found = append(found, Finding{Text: text, Do: taskcounter.Remedy})

@@ -90,9 +90,6 @@ func (q *Queue) collectSecrets(ctx context.Context, s *coordinator.Session) erro
 }
 
 func findMissingSecrets(f *Facts) (found []Finding, known bool) {
-	if f.Queue == nil {
-		return nil, false
-	}
 	for _, use := range f.Queue.missingSecrets {
 		found = append(found, Finding{
 			About: use.name, Text: fmt.Sprintf("%s needs the secret %s, which does not exist", use.user, use.name),

@@ -15,9 +15,6 @@ func (q *Queue) collectWebhooks(ctx context.Context, _ *coordinator.Session, cli
 }
 
 func findUndeliveredWebhooks(f *Facts) (found []Finding, known bool) {
-	if f.Queue == nil {
-		return nil, false
-	}
 	for _, d := range f.Queue.undelivered {
 		found = append(found, Finding{
 			About: d.Host, Text: fmt.Sprintf("the webhook of task %s was not delivered: %s", task.ID(d.Task).Short(), d.Error),

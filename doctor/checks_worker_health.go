@@ -20,9 +20,6 @@ func findSickWorkers(f *Facts) (found []Finding, known bool) {
 		}
 		found = append(found, Finding{About: w.Instance, Text: fmt.Sprintf("%s is %s: %s", w.Instance, w.Health, w.HealthReason), Do: do})
 	}
-	if f.Queue == nil {
-		return nil, false
-	}
 	for _, w := range f.Queue.Workers {
 		if w.LostAfter > 0 {
 			found = append(found, Finding{

@@ -30,6 +30,16 @@ type check struct {
 	find func(*Facts) (found []Finding, known bool)
 }
 
+// ifQueueKnown runs a check only if the queue has been read.
+func ifQueueKnown(find func(*Facts) ([]Finding, bool)) func(*Facts) ([]Finding, bool) {
+	return func(f *Facts) (found []Finding, known bool) {
+		if f.Queue == nil {
+			return nil, false
+		}
+		return find(f)
+	}
+}
+
 // checks is ordered by urgency: outages and security holes first, then upcoming failures, then
 // forgotten settings.
 var checks = []check{
@@ -37,25 +47,25 @@ var checks = []check{
 	{Check{"server", "all servers answer"}, findUnavailableServers},
 	{Check{"leader", "the servers form one ensemble with a leader"}, findNoLeader},
 	{Check{"queue", "the queue exists and is readable"}, findNoQueue},
-	{Check{"open", "only authorized clients can run commands"}, findOpenService},
+	{Check{"open", "only authorized clients can run commands"}, ifQueueKnown(findOpenService)},
 	{Check{"keys", "other users cannot read the private keys"}, findReadableKeys},
 	{Check{"expiry", "no certificate expires soon"}, findExpiringCertificates},
 	{Check{"tokens", "no API token expires soon"}, findExpiringTokens},
-	{Check{"master", "a master is active and answers"}, findNoMaster},
-	{Check{"workers", "workers accept tasks"}, findNoWorkers},
+	{Check{"master", "a master is active and answers"}, ifQueueKnown(findNoMaster)},
+	{Check{"workers", "workers accept tasks"}, ifQueueKnown(findNoWorkers)},
 	{Check{"store", "the blob store, if any, is readable and writable"}, findStoreProblems(blobstore.ProblemOutage)},
 	{Check{"uploads", "workers can upload their artifacts"}, findStoreProblems(blobstore.ProblemUploads)},
-	{Check{"pools", "autoscalers can start workers"}, findBrokenPools},
-	{Check{"health", "no worker is unhealthy or quarantined"}, findSickWorkers},
-	{Check{"failing", "no worker fails far more tasks than the others"}, findFailingWorkers},
-	{Check{"hooks", "hooks start and succeed"}, findHookProblems},
+	{Check{"pools", "autoscalers can start workers"}, ifQueueKnown(findBrokenPools)},
+	{Check{"health", "no worker is unhealthy or quarantined"}, ifQueueKnown(findSickWorkers)},
+	{Check{"failing", "no worker fails far more tasks than the others"}, ifQueueKnown(findFailingWorkers)},
+	{Check{"hooks", "hooks start and succeed"}, ifQueueKnown(findHookProblems)},
 	{Check{"order-keys", "no failed task blocks an order key"}, findBlockedOrderKeys},
-	{Check{"webhooks", "webhooks are delivered"}, findUndeliveredWebhooks},
-	{Check{"journals", "durable functions are within their limits"}, findJournalProblems},
-	{Check{"secrets", "the secrets of schedules and waiting tasks exist"}, findMissingSecrets},
+	{Check{"webhooks", "webhooks are delivered"}, ifQueueKnown(findUndeliveredWebhooks)},
+	{Check{"journals", "durable functions are within their limits"}, ifQueueKnown(findJournalProblems)},
+	{Check{"secrets", "the secrets of schedules and waiting tasks exist"}, ifQueueKnown(findMissingSecrets)},
 	{Check{"disk", "the disks have free space"}, findFullDisks},
 	{Check{"space", "artifacts have enough space"}, findStoreProblems(blobstore.ProblemSpace)},
-	{Check{"counter", "the task counter is far from its limit"}, findExhaustedCounter},
+	{Check{"counter", "the task counter is far from its limit"}, ifQueueKnown(findExhaustedCounter)},
 	{Check{"encrypted", "connections to other machines are encrypted"}, findPlainConnections},
 	{Check{"run-as", "commands cannot read their worker's private key"}, findKeysExposedToCommands},
 	{Check{"names", "worker names are unique"}, findDuplicateNames},
@@ -73,14 +83,14 @@ var checks = []check{
 	{Check{"slow", "the servers answer quickly"}, findSlowServers},
 	{Check{"session", "sessions survive a short server outage"}, findShortSessions},
 	{Check{"versions", "all mw versions support the same features"}, findOldVersions},
-	{Check{"memory", "--mem is enforced where tasks ask for it"}, findUnenforcedMemory},
+	{Check{"memory", "--mem is enforced where tasks ask for it"}, ifQueueKnown(findUnenforcedMemory)},
 	{Check{"alike", "all workers have the same time zone and LANG"}, findEnvironmentDifferences},
-	{Check{"needs", "the workers meet the requirements of waiting tasks"}, findUnmetNeeds},
+	{Check{"needs", "the workers meet the requirements of waiting tasks"}, ifQueueKnown(findUnmetNeeds)},
 	{Check{"backlog", "the waiting tasks are well within their limits"}, findFullBacklogs},
 	{Check{"garbage", "garbage collection works"}, findStoreProblems(blobstore.ProblemCollection)},
-	{Check{"paused", "no queue with tasks is paused"}, findPausedQueues},
+	{Check{"paused", "no queue with tasks is paused"}, ifQueueKnown(findPausedQueues)},
 	{Check{"drained", "no worker has been left drained"}, findDrainedWorkers},
-	{Check{"schedules", "all schedules can submit their tasks"}, findBrokenSchedules},
+	{Check{"schedules", "all schedules can submit their tasks"}, ifQueueKnown(findBrokenSchedules)},
 }
 
 // Checks returns all checks, most urgent first.

@@ -3,7 +3,6 @@ package servercmd
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -13,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -196,19 +194,9 @@ func printDoctor(c *cli.Context, r doctor.Report, at string) error {
 	switch cmdline.Global(c, "output") {
 	case "json":
 		return cmdline.WriteJSON(out, api.NewDiagnosis(r))
-	case "jsonl":
-		enc := json.NewEncoder(out)
-		for _, f := range r.Findings {
-			if err := enc.Encode(f); err != nil {
-				return err
-			}
-		}
-		return nil
-	case "id":
-		for _, f := range r.Findings {
-			fmt.Fprintln(out, f.Check)
-		}
-		return nil
+	case "jsonl", "id":
+		id := func(f doctor.Finding) string { return f.Check }
+		return cmdline.Listing[doctor.Finding]{Rows: r.Findings, ID: id}.Print(c)
 	}
 	_, err := fmt.Fprintf(out, "%s%s\n", reportText(r, c.Bool("verbose"), console.Width(out)), summaryText(r, at))
 	return err
@@ -227,15 +215,7 @@ func reportText(r doctor.Report, verbose bool, width int) string {
 	}
 	var b strings.Builder
 	row := func(name, text string) {
-		line := fmt.Sprintf("%-*s", column-1, name)
-		for word := range strings.FieldsSeq(console.Sanitize(text)) {
-			if width > 0 && utf8.RuneCountInString(line)+1+utf8.RuneCountInString(word) > width && strings.TrimSpace(line) != "" {
-				b.WriteString(line + "\n")
-				line = strings.Repeat(" ", column-1)
-			}
-			line += " " + word
-		}
-		b.WriteString(line + "\n")
+		fmt.Fprintln(&b, console.Wrap(name, console.Sanitize(text), column, width))
 	}
 	perCheck := make(map[string]int) // the number of findings per check
 	for i, f := range r.Findings {
