@@ -19,6 +19,7 @@ import (
 	"github.com/mwqueue/mw/internal/api/client"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/urfave/cli/v2"
 )
 
@@ -72,15 +73,9 @@ func (l Login) Save(path string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), ".login-")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name())
-	if err := errors.Join(json.NewEncoder(f).Encode(l), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), path)
+	return filetree.WriteAtomically(filepath.Dir(path), ".login-", path, func(f *os.File) error {
+		return json.NewEncoder(f).Encode(l)
+	})
 }
 
 // SelectedLogin returns the API settings of a client command. The URL is empty if the command must

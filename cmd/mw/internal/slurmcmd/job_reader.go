@@ -10,13 +10,12 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/slurm"
+	"github.com/mwqueue/mw/internal/sys/gopool"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -75,15 +74,15 @@ func (r *jobReader) read() (jobs []slurm.Job, err error) {
 	if err != nil {
 		return nil, err
 	}
-	rows := make([][]slurm.Job, len(targets))
-	if err := inParallel(len(targets), func(i int) (err error) {
-		if rows[i], err = r.rowsOf(targets[i]); err != nil || !r.readsEarlier || len(rows[i]) == 0 {
-			return err
+	rows, err := gopool.Map(r.ctx, readsInFlight, targets, func(_ context.Context, t *target) ([]slurm.Job, error) {
+		current, err := r.rowsOf(t)
+		if err != nil || !r.readsEarlier || len(current) == 0 {
+			return current, err
 		}
-		earlier, err := r.earlierRows(targets[i])
-		rows[i] = append(earlier, rows[i]...)
-		return err
-	}); err != nil {
+		earlier, err := r.earlierRows(t)
+		return append(earlier, current...), err
+	})
+	if err != nil {
 		return nil, err
 	}
 	jobs = slices.DeleteFunc(slices.Concat(rows...), func(j slurm.Job) bool { return !r.filter.Matches(j) })
@@ -93,15 +92,6 @@ func (r *jobReader) read() (jobs []slurm.Job, err error) {
 	return jobs, r.addBlockers(jobs)
 }
 
-func inParallel(n int, do func(i int) error) error {
-	var g errgroup.Group
-	g.SetLimit(readsInFlight)
-	for i := range n {
-		g.Go(func() error { return do(i) })
-	}
-	return g.Wait()
-}
-
 // targets returns each task that may match the filter once.
 func (r *jobReader) targets() ([]*target, error) {
 	byID := make(map[task.ID]*target)
@@ -109,11 +99,7 @@ func (r *jobReader) targets() ([]*target, error) {
 		err := r.search(func(t ops.Task) { byID[t.ID] = &target{Task: t} })
 		return slices.Collect(maps.Values(byID)), err
 	}
-	named := make([]*target, len(r.filter.IDs))
-	err := inParallel(len(named), func(i int) (err error) {
-		named[i], err = r.lookUp(r.filter.IDs[i])
-		return err
-	})
+	named, err := gopool.Map(r.ctx, readsInFlight, r.filter.IDs, r.lookUp)
 	for _, t := range named {
 		if t == nil {
 			continue
@@ -129,10 +115,10 @@ func (r *jobReader) targets() ([]*target, error) {
 }
 
 // lookUp returns the task that a job ID names, or nil if there is none.
-func (r *jobReader) lookUp(text string) (*target, error) {
+func (r *jobReader) lookUp(ctx context.Context, text string) (*target, error) {
 	readings, err := slurm.ParseJobID(text)
 	for _, id := range readings {
-		d, err := r.q.Describe(r.ctx, id.Task, ops.Lookups{})
+		d, err := r.q.Describe(ctx, id.Task, ops.Lookups{})
 		if errors.Is(err, submit.ErrNoTask) || err == nil && d.Spec.Control != "" {
 			continue
 		}

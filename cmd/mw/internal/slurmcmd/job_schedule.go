@@ -1,11 +1,13 @@
 package slurmcmd
 
 import (
+	"context"
 	"errors"
 	"slices"
 
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/slurm"
+	"github.com/mwqueue/mw/internal/sys/gopool"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -37,9 +39,10 @@ func (r *jobReader) addExpectedStarts(jobs []slurm.Job) error {
 		}
 	}
 	slices.SortStableFunc(pending, func(j, k *slurm.Job) int { return task.CompareIDs(j.Task.ID, k.Task.ID) })
-	return inParallel(min(len(pending), maxExpectedStarts), func(i int) error {
-		e, err := r.q.Explain(r.ctx, pending[i].Task.ID)
-		if pending[i].ExpectedStart = e.ExpectedStart; errors.Is(err, submit.ErrNoTask) {
+	pending = pending[:min(len(pending), maxExpectedStarts)]
+	return gopool.Each(r.ctx, readsInFlight, pending, func(ctx context.Context, j *slurm.Job) error {
+		e, err := r.q.Explain(ctx, j.Task.ID)
+		if j.ExpectedStart = e.ExpectedStart; errors.Is(err, submit.ErrNoTask) {
 			return nil
 		}
 		return err

@@ -50,7 +50,7 @@ func squeue(c *cli.Context, o slurm.Options) error {
 // checkRemembered fails for a job that Slurm's controller would have forgotten. Some tools wait for a job
 // by running "squeue -j ID" until it fails.
 func (r *jobReader) checkRemembered(id string) error {
-	t, err := r.lookUp(id)
+	t, err := r.lookUp(r.ctx, id)
 	if err == nil && (t == nil || !t.Ended.IsZero() && t.Ended.Before(r.since)) {
 		return errInvalidJob
 	}
