@@ -35,3 +35,15 @@ def test_fields_are_omitted_for_an_older_master(loop, field):
     with pytest.raises(LeaseExpired):
         asyncio.run(getattr(lease, loop)(SimpleNamespace(call=call)))
     assert sent == [True, False]
+
+
+@pytest.mark.parametrize(("stopping", "wait"), [(set(), 20), ({"job"}, 1)])
+def test_a_fetch_that_lists_a_stopping_job_ends_soon(stopping, wait):
+    async def call(method, path, body, *args, **kwargs):
+        assert body()["wait"] == wait
+        raise EOFError
+
+    lease = Lease(SimpleNamespace(masters=["m"]), SimpleNamespace(lent_slots=0), 1, {"instance": "w", "ttl": 40}, 0)
+    lease._held, lease._stopping = {"job"}, stopping
+    with pytest.raises(EOFError):
+        asyncio.run(lease._fetches(SimpleNamespace(call=call)))

@@ -279,7 +279,9 @@ class Lease:
             room = 0 if self._draining else max(0, self._slots + self._pool.lent_slots + _PREFETCH - len(held))
             fields = {"held": list(held), "stopping": list(self._stopping), "reports": self._in_fetch}
             prefetch = {"reports_overdue": True} if reports_overdue else {}
-            return {**fields, **prefetch, "max": room, "wait": 0 if is_busy else _FETCH_WAIT}
+            # The report of a stopping job does not end this fetch, which would keep counting its slot as busy.
+            wait = 1 if self._stopping & held else _FETCH_WAIT
+            return {**fields, **prefetch, "max": room, "wait": 0 if is_busy else wait}
 
         def fetch() -> Awaitable[_wire.Fetched]:
             path = self._path + "/fetch"
