@@ -175,9 +175,17 @@ func (p *planner) endExpired() {
 				a.expired = true
 				a.addEndRequest(endRequest{unit: allElements(u), letter: array.Expired})
 			}
-		} else if r := b.units.get(u); r != nil && r.isPending() && b.classes.of(r).isWorkflow {
+			continue
+		}
+		switch r := b.units.get(u); {
+		case r == nil || !r.isPending():
+		case r.class == unread: // The timer predates the term, and the task may be a workflow or an array that has begun.
+			if !r.beingRead() {
+				b.reads.addUrgent(Question{Unit: u})
+			}
+		case b.classes.of(r).isWorkflow:
 			b.stopWorkflow(u, r, task.StatusExpired)
-		} else if r != nil && r.isPending() {
+		default:
 			m := Move{Kind: EndExpired, Unit: u}
 			if b.classes.of(r).isArray { // no element has started; the counts are only for the metrics
 				m.Counts = array.Counts{Expired: b.arrays.sizes[u.Task]}.Encode()

@@ -31,7 +31,8 @@ type dependencies struct {
 	pausedUntil time.Time // no lookup starts before this time
 	termStart   time.Time
 	leading     bool
-	pinned      int // number of predecessors with isPinned set
+	isLoaded    bool // see [Board.checkGraphLoaded]
+	pinned      int  // number of predecessors with isPinned set
 }
 
 // A successor is a task that has dependencies.
@@ -73,31 +74,39 @@ type condition struct {
 	of   task.Seq // the predecessor; the successor may be waiting for a retry of it
 }
 
-// reset rebuilds the lists of pending skips and lookups at the start or end of a term, and passes
-// all pinned tasks to the unpin function. Known final statuses stay valid.
+// reset rebuilds the lists of pending lookups at the start or end of a term, and passes
+// all pinned tasks to the unpin function. Known final statuses stay valid, but reads of outcomes start again.
 func (d *dependencies) reset(leading bool, unpin func(endedUnit)) {
-	d.leading = leading
+	d.leading, d.isLoaded = leading, false
 	d.skips, d.unread, d.unchecked, d.pausedUntil, d.pinned, d.termStart = nil, nil, nil, time.Time{}, 0, d.clock.now
-	for u, s := range d.successors {
-		if s.why != "" {
-			d.skips = append(d.skips, u)
-		}
-	}
+	isObsolete := func(c condition) bool { return d.successors[c.unit] == nil }
 	for u, p := range d.predecessors {
 		if p.isPinned {
 			unpin(endedUnit{p.since, u})
 		}
-		p.isPinned = false
+		p.isPinned, p.waiters = false, slices.DeleteFunc(p.waiters, isObsolete)
 		if r := d.units.get(u); len(p.waiters) > 0 && (r == nil || r.state == deleted) {
 			d.unread = append(d.unread, u)
 		}
-		if p.check != nil {
-			d.unchecked = append(d.unchecked, u)
+		if old := p.check; old != nil {
+			p.check = nil
+			for _, c := range slices.DeleteFunc(slices.Concat(old.reading, old.queued), isObsolete) {
+				d.checkOutcome(c)
+			}
 		}
 	}
 	slices.SortFunc(d.unchecked, Unit.compare)
-	slices.SortFunc(d.skips, Unit.compare)
 	slices.SortFunc(d.unread, Unit.compare)
+}
+
+// forgetSkip removes the dependencies of a task that was going to be skipped, and reports whether it did so.
+// A retry may have met them under another master. Call it before [dependencies.reset], and read the task again.
+func (d *dependencies) forgetSkip(u Unit, unpin func(endedUnit)) bool {
+	if s := d.successors[u]; s == nil || s.why == "" {
+		return false
+	}
+	d.remove(u, unpin)
+	return true
 }
 
 // forwardWindow is how many numbers from a task's own number on count as later tasks, on which the
@@ -281,7 +290,16 @@ const graphLoadTime = time.Minute
 
 // isIncomplete reports whether unread tasks may still turn out to depend on finished tasks.
 func (d *dependencies) isIncomplete() bool {
-	return d.units.classes.all[unread].pending != 0 && d.clock.waitUntil(d.termStart.Add(graphLoadTime))
+	return (!d.isLoaded || d.units.classes.all[unread].pending != 0) && d.clock.waitUntil(d.termStart.Add(graphLoadTime))
+}
+
+// checkGraphLoaded records when a term has found the pins that a standby lacks: the dependencies of assigned tasks,
+// and the steps of workflows.
+func (b *Board) checkGraphLoaded() {
+	hasUnread := b.units.listing == 0 || b.classes.all[unread].pending != 0 || b.classes.hasUnreadAssigned()
+	if !hasUnread && len(b.managed.due)+b.managed.inFlight == 0 {
+		b.deps.isLoaded = true
+	}
 }
 
 // searchHistory queues a lookup of a task that has disappeared from /tasks, if successors are waiting for it.

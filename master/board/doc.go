@@ -140,6 +140,9 @@
 // it was read in the current term. A finished unit is never assigned, unless its status was
 // written by hand within the last ten seconds.
 //
+// Another master may have run, edited or retried a task since a standby read it. Unwritten skips are
+// therefore decided again in each term, and every pending task is read again; see takeover_test.go.
+//
 // The caller has three obligations. It executes moves only while the term lasts. It reports the
 // result of every move and the answer to every question. It ends the term if the outcome of a
 // move is unknown.

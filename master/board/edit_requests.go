@@ -73,7 +73,7 @@ func (b *Board) editEnded(m Move, r *record, result Result) {
 // rerouteEdited routes a delayed or blocked task again if its start time may have changed. The board may
 // have read the task as a standby, before an edit, a message or an attempt.
 func (b *Board) rerouteEdited(u Unit, r *record, a *Answer) {
-	if a.Spec.Edited != nil || a.Attempts > 0 && (r.state == delayed || a.Spec.OrderKey != "") {
+	if a.Spec.Edited != nil || a.Attempts > 0 {
 		b.units.setState(r, unresolved) // the task needs a new timer, even if it is delayed already
 		b.route(u, r, a)
 	}

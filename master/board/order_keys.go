@@ -97,7 +97,8 @@ func (b *Board) resetOrder() {
 	}
 	for _, u := range slices.SortedFunc(maps.Keys(t.tasks), Unit.compare) {
 		e := t.tasks[u]
-		if e.mustRead, e.after = false, b.barrierEnd(); e.failed { // Another master may have released the task's key.
+		e.mustRead = e.started                  // A worker may have handed the task back.
+		if e.after = b.barrierEnd(); e.failed { // Another master may have released the task's key.
 			t.failures.unverified[u] = true
 		}
 		b.orderChanged(e.group)

@@ -135,7 +135,7 @@ func (b *Board) Questions() []Question {
 
 // nextQuestion picks the next read: first urgent reads, then array elements, then the cold-start backlog.
 // After those, it alternates between units that are about to be assigned, units that have left a worker,
-// dependencies, order keys and suspended tasks.
+// dependencies, order keys, and tasks that were last read before the term.
 func (b *Board) nextQuestion(ahead *window) (Question, bool) {
 	rq := &b.reads
 	if q, ok := rq.nextUrgent(); ok {
@@ -159,6 +159,9 @@ func (b *Board) nextQuestion(ahead *window) (Question, bool) {
 	}
 	if rq.lastID%8 == 6 {
 		if q, ok := rq.nextSuspended(); ok {
+			return q, true
+		}
+		if q, ok := rq.nextUnchecked(); ok {
 			return q, true
 		}
 	}
@@ -193,7 +196,7 @@ func (b *Board) dropLeaderWork() {
 		}
 	}
 	b.reads.unresolved = nil
-	b.deps.skips, b.deps.unread, b.deps.unchecked = nil, nil, nil // dependencies.reset rebuilds these lists when a term starts
+	b.deps.skips, b.deps.unread, b.deps.unchecked = nil, nil, nil // the next term rebuilds these lists
 	b.ready.sort()
 	for _, c := range b.classes.all {
 		b.ready.trim(&c.waiting)

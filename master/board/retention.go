@@ -112,6 +112,7 @@ const (
 // Outgoing returns the Retire, Erase and TrimHistory moves that are due. It returns none while earlier ones are
 // in flight. The slice is valid until all of its results have been reported.
 func (b *Board) Outgoing() []Move {
+	b.checkGraphLoaded()
 	moves := b.nextRemoval()
 	if len(moves) == 0 {
 		moves = b.retention.dueMoves()

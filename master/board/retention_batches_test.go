@@ -12,6 +12,7 @@ func TestBusyClusterArchivesFullBatches(t *testing.T) {
 	s := newSim(t)
 	s.startTerm()
 	b := s.b
+	b.TasksListed(nil, 1)
 	b.retention.maxCount, b.retention.maxAge = 10_000, time.Hour
 	var next task.Seq
 	for elapsed := time.Duration(0); elapsed < minRetention+time.Second; elapsed += time.Millisecond {

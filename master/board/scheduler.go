@@ -176,6 +176,9 @@ func (b *Board) resetUnits() (unchecked []Unit) {
 	for u, r := range b.units.all() {
 		r.question, r.urgent, r.failures, r.logged = 0, false, 0, false
 		if !r.isFinal() {
+			if b.deps.forgetSkip(u, b.retention.add) {
+				r.class = unread
+			}
 			if r.state == directive || r.holders > 0 || len(b.unrunnable.unsupported(r)) > 0 || b.classes.of(r).isArray || b.classes.of(r).isManaged {
 				// Force a new read, because control requests, jobs and array element states are discarded
 				// when a term ends. An assigned task may have been edited since it was read.

@@ -65,12 +65,17 @@ type simTask struct {
 	charged   int // attempts that count against the retries
 	hold      hold
 	after     []task.After
+
+	options func(*task.Spec) // sets further fields of the spec; optional
 }
 
 func (node *simTask) spec() task.Spec {
 	s := task.Spec{Control: node.control, Requires: node.requires, AtMostOnce: node.once, Expire: task.Duration(node.expire), Priority: node.priority, Queue: node.queue, Handler: node.handler, On: node.on, Exclusive: node.exclusive, Needs: node.needs, After: node.after}
 	if s.Control != "" {
 		s.Task = node.target.TaskID()
+	}
+	if node.options != nil {
+		node.options(&s)
 	}
 	return s
 }

@@ -60,6 +60,8 @@ func (b *Board) Answered(q Question, a Answer) {
 		b.workers.unassignAll(q.Unit, r)
 		if r.holders == 0 && r.listing == 0 {
 			b.remove(q.Unit, r)
+		} else { // The last listing may already have omitted the task.
+			b.deps.searchHistory(q.Unit)
 		}
 	case a.Ended:
 		if r.state != ended && q.Worker != "" {
@@ -70,6 +72,9 @@ func (b *Board) Answered(q Question, a Answer) {
 		}
 		b.end(q.Unit, r, a.Status, a.Since)
 	case !isLatest: // superseded by a later question or a state change
+		if b.leading && r.readAt == 0 && r.isPending() { // The unit may be in an outdated class, which is never read.
+			b.reads.unchecked = append(b.reads.unchecked, q.Unit)
+		}
 	case a.Err != nil:
 		if a.Forbidden {
 			b.order.barrier.forbid(q.Unit)
