@@ -162,7 +162,7 @@ func (j jobRunner) examineSteps(ctx context.Context, job board.Job, m workflow.M
 	if len(waiting.Unfinished) > 0 {
 		return waiting, nil
 	}
-	status, attempt := workflow.Conclude(steps, workflow.Unneeded(steps, func(id task.ID) bool { return succeeded[id] }))
+	status, attempt := workflow.Conclude(steps, func(id task.ID) bool { return succeeded[id] })
 	if job.Stop != "" && status != task.StatusDone {
 		status, attempt = job.Stop, task.Attempt{Outcome: task.Outcome(job.Stop)}
 	}
@@ -192,13 +192,14 @@ func (j jobRunner) readStatuses(ctx context.Context, ids []task.ID, unfinished f
 	return steps, nil
 }
 
-// readFailure fills in the name and last attempt of an unsuccessful step. If the step was skipped
+// readFailure fills in the details of an unsuccessful step. If the step was skipped
 // because of a task that is missing from the succeeded map, it adds that task. An allowed failure is
 // entered as a success.
 func (j jobRunner) readFailure(ctx context.Context, s *workflow.FinishedStep, succeeded map[task.ID]bool) error {
 	f, err := j.loadTask(ctx, s.ID)
 	s.Name, s.Last = cmp.Or(f.Spec.Step, f.Spec.Name), f.Last().Attempt
-	succeeded[s.ID] = f.Spec.Tolerates(s.Status)
+	s.After, s.Tolerated = f.Spec.After, f.Spec.Tolerates(s.Status)
+	succeeded[s.ID] = s.Tolerated
 	if _, known := succeeded[s.Last.SkippedFor]; err != nil || known || s.Last.SkippedFor == "" {
 		return err
 	}

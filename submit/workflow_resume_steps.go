@@ -47,8 +47,9 @@ func (r *repair) readSteps(ctx context.Context, tasks []Task) error {
 		if t.State == "" {
 			return fmt.Errorf("%s %w: its step %s has been deleted", r.old.ID, ErrNotAgain, t.ID)
 		}
-		finished[i] = workflow.FinishedStep{ID: t.ID, Status: task.Status(t.State), Last: t.Last}
-		done[t.ID] = t.State == string(task.StatusDone) || t.Spec.Tolerates(task.Status(t.State))
+		status := task.Status(t.State)
+		finished[i] = workflow.FinishedStep{ID: t.ID, Status: status, Last: t.Last, After: t.Spec.After, Tolerated: t.Spec.Tolerates(status)}
+		done[t.ID] = status == task.StatusDone || finished[i].Tolerated
 		r.steps = append(r.steps, &repairStep{old: t, node: rerun.Node{Name: cmp.Or(t.Spec.Step, t.Spec.Name, t.ID.Short()), Task: t.ID}})
 	}
 	if err := cmp.Or(r.readEdges(ctx), r.readHolds(ctx)); err != nil {

@@ -13,29 +13,53 @@ import (
 type FinishedStep struct {
 	ID     task.ID
 	Name   string
-	Status task.Status  // counting retries; empty if the task has been deleted
-	Last   task.Attempt // needed only if the status is not "done"
+	Status task.Status // counting retries; empty if the task has been deleted
+
+	// These fields are needed only if the step's own status is not "done".
+	Last      task.Attempt
+	After     []task.After
+	Tolerated bool // the step has had an allowed failure
 }
 
 // Unneeded returns the steps that were skipped although nothing went wrong. Such a step has a false
 // condition, handles the failure of a task that succeeded, or depends on another such step. The steps must be
 // sorted oldest first. The succeeded function reports whether a task's own status is "done" or an allowed failure.
 func Unneeded(steps []FinishedStep, succeeded func(task.ID) bool) map[task.ID]bool {
-	unneeded := make(map[task.ID]bool)
+	unneeded, tolerated := make(map[task.ID]bool), make(map[task.ID]bool)
 	for _, s := range steps {
-		if cause := s.Last.SkippedFor; s.Status == task.StatusSkipped && cause != "" && (cause == s.ID || unneeded[cause] || succeeded(cause)) {
+		tolerated[s.ID] = s.Tolerated
+		cause := s.Last.SkippedFor
+		if s.Status != task.StatusSkipped || cause == "" {
+			continue
+		}
+		if cause == s.ID || unneeded[cause] || succeeded(cause) && !s.mustRunAfter(cause, tolerated[cause]) {
 			unneeded[s.ID] = true
 		}
 	}
 	return unneeded
 }
 
+// mustRunAfter reports whether the success or allowed failure of a dependency cannot justify a skip of the step.
+// A master of version 1.1.0 can write such a skip after a failover.
+func (s FinishedStep) mustRunAfter(dependency task.ID, hasFailed bool) (must bool) {
+	for _, a := range s.After {
+		if a.Task != dependency {
+			continue
+		}
+		if a.If == task.IfFailed || a.Each == task.EachElement || a.Each == task.EachItem && hasFailed {
+			return false
+		}
+		must = true
+	}
+	return must
+}
+
 // Conclude returns the final status of a workflow and the attempt record that explains it. The
 // workflow is done if every step is done or unneeded; see [Unneeded]. Otherwise the first failed step
-// decides, then the first cancelled step, and then the first skipped step. A step that stays skipped after a
-// successful retry of its dependency fails the workflow.
-func Conclude(steps []FinishedStep, unneeded map[task.ID]bool) (task.Status, task.Attempt) {
-	all := steps
+// decides, then the first cancelled step, and then the first skipped step. A needed step that was skipped
+// fails the workflow if its dependency has succeeded, with or without a retry.
+func Conclude(steps []FinishedStep, succeeded func(task.ID) bool) (task.Status, task.Attempt) {
+	all, unneeded := steps, Unneeded(steps, succeeded)
 	steps = slices.DeleteFunc(slices.Clone(steps), func(s FinishedStep) bool { return s.Status == task.StatusDone || unneeded[s.ID] })
 	if len(steps) == 0 {
 		return task.StatusDone, task.Attempt{Outcome: task.OutcomeDone}
@@ -44,6 +68,10 @@ func Conclude(steps []FinishedStep, unneeded map[task.ID]bool) (task.Status, tas
 	rank := func(s FinishedStep) int { return max(0, slices.Index(severity, s.Status)) }
 	worst := slices.MinFunc(steps, func(a, b FinishedStep) int { return rank(a) - rank(b) })
 	status := severity[rank(worst)]
+	if status == task.StatusSkipped && succeeded(worst.Last.SkippedFor) {
+		text := worst.describe() + ` although its dependency succeeded; "mw resume" runs it`
+		return task.StatusFailed, task.Attempt{Outcome: task.OutcomeFailed, Error: text}
+	}
 	isRetriedCause := func(s FinishedStep) bool { return s.ID == worst.Last.SkippedFor && s.Status == task.StatusDone }
 	if status == task.StatusSkipped && slices.ContainsFunc(all, isRetriedCause) {
 		text := worst.describe() + ` before its dependency was retried; "mw resume" runs it`
