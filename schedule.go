@@ -61,7 +61,8 @@ func (c *Client) setSchedule(ctx context.Context, name string, times Times, sche
 			return fmt.Errorf("mw: schedule %s: %w: use time.LoadLocation", name, err)
 		}
 	}
-	if err := c.transport(ctx).putSchedule(ctx, name, schedule, spec); err != nil {
+	schedule.Spec = task.Inline(spec.WithRequires().Encode())
+	if _, err := c.transport(ctx).PutSchedule(ctx, name, schedule); err != nil {
 		return fmt.Errorf("mw: %w", err)
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -32,5 +33,21 @@ func TestScheduleKeepsLargeArgumentsAndEarlierRuns(t *testing.T) {
 		if want := task.NewIDList(first.ID()); s.Earlier != want {
 			t.Errorf("%s: earlier runs = %q, want %q", name, s.Earlier, want)
 		}
+	}
+}
+
+func TestScheduleKeepsTimedPauseWhenTimesChange(t *testing.T) {
+	c, kind := newAPICluster(t), mw.Define[string, mw.None]("report")
+	queue := ops.Direct{Client: orPanic(submit.Open(submit.Config{Coordinator: c.servers}))}
+	defer queue.Close()
+	for name, client := range map[string]*mw.Client{
+		"direct": c.open(mw.ClientConfig{Coordinator: c.servers}),
+		"http":   c.login("alice", auth.User),
+	} {
+		c.expect("<nil>")(kind.Schedule(ctx, client, name, mw.Cron("@yearly", time.UTC), ""))
+		c.expect("<nil>")(queue.PauseSchedule(ctx, name, time.Hour))
+		c.expect("<nil>")(kind.Schedule(ctx, client, name, mw.Cron("@monthly", time.UTC), ""))
+		s := orPanic(queue.Schedule(ctx, name))
+		c.expect("@monthly paused")(name, s.Cron, s.State)
 	}
 }

@@ -29,7 +29,6 @@ type transport interface {
 	findArray(context.Context, task.ID) (ops.Selection, error)
 	rows(context.Context, ops.Selection, array.Range, func(submit.Row) error) error
 
-	putSchedule(ctx context.Context, name string, s task.Schedule, spec task.Spec) error
 	deleteSchedule(ctx context.Context, name string) error
 	setSecret(ctx context.Context, name, value string) error
 }

@@ -70,21 +70,6 @@ func (d directTransport) rows(ctx context.Context, s ops.Selection, some array.R
 	return d.ElementRows(ctx, s, read)
 }
 
-func (d directTransport) putSchedule(ctx context.Context, name string, schedule task.Schedule, spec task.Spec) error {
-	spec.Owner = d.Client.Caller(ctx).Owner(spec.Owner)
-	schedule.Spec = task.Inline(spec.WithRequires().Encode())
-	_, _, err := d.Client.SetSchedule(ctx, name, func(s *task.Schedule, _ bool) error {
-		updated := schedule
-		if s.Cron == updated.Cron && s.Zone == updated.Zone {
-			updated.Last = s.Last
-		}
-		updated.Paused, updated.Task, updated.Earlier = s.Paused, s.Task, s.Earlier
-		*s = updated
-		return nil
-	})
-	return err
-}
-
 func (d directTransport) deleteSchedule(ctx context.Context, name string) error {
 	return d.Client.DeleteSchedule(ctx, name)
 }

@@ -145,14 +145,11 @@ func (h httpTransport) rows(ctx context.Context, s ops.Selection, some array.Ran
 		if !e.ResultMissing || row.Status != task.StatusDone {
 			row.Record = records[e.ID]
 		}
+		if row.Record == nil && e.ResultMasked && len(row.Result) > 0 {
+			row.Record = &task.Attempt{ResultMasked: true}
+		}
 		return read(row)
 	})
-}
-
-func (h httpTransport) putSchedule(ctx context.Context, name string, s task.Schedule, spec task.Spec) error {
-	s.Spec = task.Inline(spec.WithRequires().Encode())
-	_, err := h.Client.PutSchedule(ctx, name, s)
-	return err
 }
 
 func (h httpTransport) deleteSchedule(ctx context.Context, name string) error {
