@@ -59,7 +59,7 @@ func New(cfg Config) (*Client, error) {
 		closing: make(chan struct{}),
 		ended:   make(chan struct{}),
 		changed: make(chan struct{}),
-		watches: newWatches(),
+		watches: make(watches),
 	}, nil
 }
 

@@ -1,26 +1,41 @@
 package client
 
 import (
-	"strings"
+	"cmp"
 
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
 // watches holds a session's registered watches, keyed by full server path. Client.mu guards it.
-type watches struct{ data, exist, child, persistent, recursive map[string]struct{} }
+type watches map[string]watchSet
 
-func newWatches() watches {
-	return watches{
-		data: map[string]struct{}{}, exist: map[string]struct{}{}, child: map[string]struct{}{},
-		persistent: map[string]struct{}{}, recursive: map[string]struct{}{},
-	}
-}
+// A watchSet is a bit set of the watches on one path.
+type watchSet uint8
+
+const (
+	dataWatch watchSet = 1 << iota
+	existWatch
+	childWatch
+	persistentWatch
+	recursiveWatch
+
+	allWatches = ^watchSet(0)
+)
 
 // The watcher types that ZooKeeper 3.9 adds to those in package wire.
 const (
 	watchPersistent = 4
 	watchRecursive  = 5
 )
+
+// watchesOfKind maps each watcher type of the protocol to the watches that it selects.
+var watchesOfKind = map[int32]watchSet{
+	wire.WatchChildren: childWatch,
+	wire.WatchData:     dataWatch | existWatch,
+	wire.WatchAny:      allWatches,
+	watchPersistent:    persistentWatch,
+	watchRecursive:     recursiveWatch,
+}
 
 // A watchChange is the watch that a call adds or removes once the server has replied.
 type watchChange struct {
@@ -48,23 +63,23 @@ func watchChangeOf(call *Call) watchChange {
 
 // apply performs a watch change, given the server's result code. It returns an event type for each
 // kind of watch that was removed.
-func (w *watches) apply(a watchChange, code wire.Code) []wire.EventType {
+func (w watches) apply(a watchChange, code wire.Code) []wire.EventType {
 	if a.op == wire.OpExists && code == wire.NoNode {
-		w.exist[a.path] = struct{}{}
+		w[a.path] |= existWatch
 	}
 	if code != wire.OK {
 		return nil
 	}
 	switch a.op {
 	case wire.OpExists, wire.OpGetData:
-		w.data[a.path] = struct{}{}
+		w[a.path] |= dataWatch
 	case wire.OpGetChildren, wire.OpGetChildren2:
-		w.child[a.path] = struct{}{}
+		w[a.path] |= childWatch
 	case wire.OpAddWatch:
 		if a.kind == wire.AddPersistentRecursive {
-			w.recursive[a.path] = struct{}{}
+			w[a.path] |= recursiveWatch
 		} else {
-			w.persistent[a.path] = struct{}{}
+			w[a.path] |= persistentWatch
 		}
 	case wire.OpRemoveWatches:
 		return w.remove(a.path, a.kind)
@@ -74,74 +89,42 @@ func (w *watches) apply(a watchChange, code wire.Code) []wire.EventType {
 
 // has reports whether path has a watch of the given kind. It matches the same watches as
 // [watches.remove].
-func (w *watches) has(path string, kind int32) bool {
-	any := func(sets ...map[string]struct{}) bool {
-		for _, set := range sets {
-			if _, ok := set[path]; ok {
-				return true
-			}
-		}
-		return false
+func (w watches) has(path string, kind int32) bool {
+	return w[path]&cmp.Or(watchesOfKind[kind], allWatches) != 0
+}
+
+// take removes the selected watches from a path, and reports whether it had any of them.
+func (w watches) take(path string, selected watchSet) bool {
+	found := w[path]&selected != 0
+	w[path] &^= selected
+	if w[path] == 0 {
+		delete(w, path)
 	}
-	switch kind {
-	case wire.WatchChildren:
-		return any(w.child)
-	case wire.WatchData:
-		return any(w.data, w.exist)
-	case watchPersistent:
-		return any(w.persistent)
-	case watchRecursive:
-		return any(w.recursive)
-	}
-	return any(w.child, w.data, w.exist, w.persistent, w.recursive)
+	return found
 }
 
 // remove removes the watches of a kind on a path, and returns an event type for each kind that existed.
-func (w *watches) remove(path string, kind int32) (removed []wire.EventType) {
-	drop := func(event wire.EventType, sets ...map[string]struct{}) {
-		found := false
-		for _, set := range sets {
-			_, ok := set[path]
-			delete(set, path)
-			found = found || ok
-		}
-		if found {
+func (w watches) remove(path string, kind int32) (removed []wire.EventType) {
+	drop := func(event wire.EventType, set watchSet) {
+		if w.take(path, set&watchesOfKind[kind]) {
 			removed = append(removed, event)
 		}
 	}
-	if kind == wire.WatchChildren || kind == wire.WatchAny {
-		drop(wire.EventChildWatchRemoved, w.child)
-	}
-	if kind == wire.WatchData || kind == wire.WatchAny {
-		drop(wire.EventDataWatchRemoved, w.data, w.exist)
-	}
-	switch kind {
-	case watchPersistent:
-		drop(wire.EventPersistentWatchRemoved, w.persistent)
-	case watchRecursive:
-		drop(wire.EventPersistentWatchRemoved, w.recursive)
-	case wire.WatchAny:
-		drop(wire.EventPersistentWatchRemoved, w.persistent, w.recursive)
-	}
+	drop(wire.EventChildWatchRemoved, childWatch)
+	drop(wire.EventDataWatchRemoved, dataWatch|existWatch)
+	drop(wire.EventPersistentWatchRemoved, persistentWatch|recursiveWatch)
 	return removed
 }
 
 // trigger removes the one-shot watches that e fires, and reports whether any watch matched e.
-func (w *watches) trigger(e wire.WatcherEvent) (matched bool) {
-	take := func(sets ...map[string]struct{}) {
-		for _, set := range sets {
-			_, ok := set[e.Path]
-			delete(set, e.Path)
-			matched = matched || ok
-		}
-	}
+func (w watches) trigger(e wire.WatcherEvent) (matched bool) {
 	switch e.Type {
 	case wire.EventCreated, wire.EventDataChanged:
-		take(w.data, w.exist)
+		matched = w.take(e.Path, dataWatch|existWatch)
 	case wire.EventChildrenChanged:
-		take(w.child)
+		matched = w.take(e.Path, childWatch)
 	case wire.EventDeleted:
-		take(w.data, w.exist, w.child)
+		matched = w.take(e.Path, dataWatch|existWatch|childWatch)
 	default:
 		return true
 	}
@@ -149,25 +132,13 @@ func (w *watches) trigger(e wire.WatcherEvent) (matched bool) {
 }
 
 // hasPersistent reports whether a persistent or recursive watch covers path.
-func (w *watches) hasPersistent(path string) bool {
-	if _, ok := w.persistent[path]; ok {
-		return true
-	}
-	for len(w.recursive) > 0 {
-		if _, ok := w.recursive[path]; ok {
+func (w watches) hasPersistent(path string) bool {
+	for i := range len(path) {
+		if ancestor := path[:max(i, 1)]; path[i] == '/' && w[ancestor]&recursiveWatch != 0 {
 			return true
 		}
-		i := strings.LastIndexByte(path, '/')
-		switch {
-		case i < 0 || path == "/":
-			return false
-		case i == 0:
-			path = "/"
-		default:
-			path = path[:i]
-		}
 	}
-	return false
+	return w[path]&(persistentWatch|recursiveWatch) != 0
 }
 
 // A restoreRequest is one setWatches or setWatches2 request.
@@ -183,7 +154,7 @@ const maxRestoreBytes = 128 << 10
 // restoreRequests returns the requests that register all watches on a new connection. It uses
 // setWatches2 instead of setWatches only for persistent watches, because servers before ZooKeeper
 // 3.6 do not support setWatches2.
-func (w *watches) restoreRequests(zxid int64) []restoreRequest {
+func (w watches) restoreRequests(zxid int64) []restoreRequest {
 	var all []restoreRequest
 	chunk := &wire.SetWatches2Request{}
 	size := 0
@@ -199,19 +170,22 @@ func (w *watches) restoreRequests(zxid int64) []restoreRequest {
 		}
 		chunk, size = &wire.SetWatches2Request{}, 0
 	}
-	fill := func(set map[string]struct{}, list func() *[]string) {
-		for path := range set {
+	fill := func(selected watchSet, list func() *[]string) {
+		for path, set := range w {
+			if set&selected == 0 {
+				continue
+			}
 			*list() = append(*list(), path)
 			if size += 4 + len(path); size >= maxRestoreBytes {
 				flush()
 			}
 		}
 	}
-	fill(w.data, func() *[]string { return &chunk.Data })
-	fill(w.exist, func() *[]string { return &chunk.Exist })
-	fill(w.child, func() *[]string { return &chunk.Child })
-	fill(w.persistent, func() *[]string { return &chunk.Persistent })
-	fill(w.recursive, func() *[]string { return &chunk.PersistentRecursive })
+	fill(dataWatch, func() *[]string { return &chunk.Data })
+	fill(existWatch, func() *[]string { return &chunk.Exist })
+	fill(childWatch, func() *[]string { return &chunk.Child })
+	fill(persistentWatch, func() *[]string { return &chunk.Persistent })
+	fill(recursiveWatch, func() *[]string { return &chunk.PersistentRecursive })
 	flush()
 	return all
 }

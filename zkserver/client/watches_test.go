@@ -29,7 +29,7 @@ func TestWatchTriggering(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			w := newWatches()
+			w := make(watches)
 			w.apply(tt.asked, tt.code)
 			e := wire.WatcherEvent{Type: tt.event, Path: tt.path}
 			if got := [2]bool{w.trigger(e), w.trigger(e)}; got != tt.want {
@@ -40,7 +40,7 @@ func TestWatchTriggering(t *testing.T) {
 }
 
 func TestRemoveWatchesReturnsEventTypes(t *testing.T) {
-	w := newWatches()
+	w := make(watches)
 	for _, op := range []wire.Op{wire.OpGetData, wire.OpGetChildren, wire.OpAddWatch} {
 		w.apply(watchChange{op: op, path: "/a"}, wire.OK)
 	}
@@ -62,7 +62,7 @@ func TestRemoveWatchesReturnsEventTypes(t *testing.T) {
 
 // 10,000 watches are restored in frames that stay below the server's size limit.
 func TestWatchesRestoredInChunks(t *testing.T) {
-	w := newWatches()
+	w := make(watches)
 	for i := range 10_000 {
 		w.apply(watchChange{op: wire.OpGetData, path: fmt.Sprintf("/a/very/long/path/%040d", i)}, wire.OK)
 	}
@@ -114,7 +114,7 @@ func FuzzReceive(f *testing.F) {
 }
 
 func TestRemovePersistentWatchesByType(t *testing.T) {
-	w := newWatches()
+	w := make(watches)
 	w.apply(watchChange{op: wire.OpGetData, path: "/a"}, wire.OK)
 	w.apply(watchChange{op: wire.OpAddWatch, path: "/a"}, wire.OK)
 	w.apply(watchChange{op: wire.OpAddWatch, path: "/a", kind: wire.AddPersistentRecursive}, wire.OK)
