@@ -47,7 +47,7 @@ func TestDamagedFiles(t *testing.T) {
 	text := string(issueText(t, a, task.RoleWorker, "w1"))
 	other := string(issueText(t, a, task.RoleWorker, "w2"))
 	password := string(issueText(t, newAuthority(t, Digest), task.RoleWorker, "w1"))
-	authority, err := a.encode()
+	authority, err := a.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -148,7 +148,7 @@ func FuzzParse(f *testing.F) {
 			f.Fatal(err)
 		}
 		f.Add(text)
-		saved, err := a.encode()
+		saved, err := a.Encode()
 		if err != nil {
 			f.Fatal(err)
 		}

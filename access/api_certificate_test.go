@@ -15,7 +15,7 @@ func TestEarlierCAsVerifyTheAPIAfterRotations(t *testing.T) {
 		if err := []func() error{a.Rotate, a.Finish}[i%2](); err != nil {
 			t.Fatal(err)
 		}
-		text, err := a.encode()
+		text, err := a.Encode()
 		if err == nil {
 			a, err = parseAuthority(text)
 		}

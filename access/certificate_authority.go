@@ -87,20 +87,18 @@ func ParseAuthority(text []byte) (*Authority, error) {
 	return a, nil
 }
 
-// Encode returns the content of the authority's file, which includes its private key.
-func (a *Authority) Encode() ([]byte, error) { return a.encode() }
-
 // Save atomically writes the authority to path, readable only by its owner. It replaces any
 // existing file.
 func (a *Authority) Save(path string) error {
-	text, err := a.encode()
+	text, err := a.Encode()
 	if err != nil {
 		return err
 	}
 	return replaceFile(path, text)
 }
 
-func (a *Authority) encode() ([]byte, error) {
+// Encode returns the content of the authority's file, which includes its private key.
+func (a *Authority) Encode() ([]byte, error) {
 	if err := a.assignMemberIDs(); err != nil {
 		return nil, err
 	}

@@ -21,7 +21,7 @@ func TestServersKeepTheirNumbers(t *testing.T) {
 		{"zk1:2200,zk2:2200,zk2:2300", "1=zk1:2200,2=zk2:2200,3=zk3:2181,4=zk4:2181,5=zk2:2300"},
 	} {
 		a.Servers = tt.servers
-		text, err := a.encode() // round-trip through the saved form
+		text, err := a.Encode() // round-trip through the saved form
 		if err == nil {
 			a, err = parseAuthority(text)
 		}

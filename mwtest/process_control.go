@@ -25,7 +25,6 @@ type Process struct {
 	mu   sync.Mutex // protects the fields below
 	cmd  *exec.Cmd
 	done chan struct{} // closed by the goroutine that waits for cmd
-	err  error         // the result of cmd.Wait; valid once done is closed
 }
 
 // start runs the command argv. It appends the output to <dir>/<name>.log, and records events in the
@@ -59,11 +58,8 @@ func (p *Process) Start() error {
 	done := make(chan struct{})
 	p.cmd, p.done = cmd, done
 	go func() { // returns when the process exits
-		err := cmd.Wait()
+		_ = cmd.Wait() // ProcessState has the result
 		p.tl.add(p.Name, "ended: %v, process %d", cmd.ProcessState, cmd.Process.Pid)
-		p.mu.Lock()
-		p.err = err
-		p.mu.Unlock()
 		close(done)
 	}()
 	return nil

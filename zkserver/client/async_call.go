@@ -3,7 +3,6 @@ package client
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"sync/atomic"
 
@@ -169,12 +168,4 @@ func (c *Client) notConnected(ctx context.Context) error {
 		cause = context.Cause(ctx)
 	}
 	return fmt.Errorf("%w: %w", ErrNotConnected, cause)
-}
-
-// withPath adds the path to an *Error.
-func withPath(err error, path string) error {
-	if e, ok := errors.AsType[*Error](err); ok {
-		e.Path = path
-	}
-	return err
 }

@@ -139,13 +139,9 @@ func (cn *connection) queue(call *Call) bool {
 	delivering := cn.delivering
 	cn.mu.Unlock()
 	if !delivering {
-		cn.wakeWriter()
+		wakeup.Send(cn.wake)
 	}
 	return true
-}
-
-func (cn *connection) wakeWriter() {
-	wakeup.Send(cn.wake)
 }
 
 // flush writes the requests that callbacks queued while readLoop was delivering replies. This is
@@ -165,7 +161,7 @@ func (cn *connection) flush() {
 		cn.out, cn.wrote = slices.Delete(cn.out, 0, n), cn.wrote || n > 0
 	}
 	if len(cn.out) > 0 {
-		cn.wakeWriter()
+		wakeup.Send(cn.wake)
 	}
 }
 

@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"context"
+	"errors"
 
 	"github.com/mwqueue/mw/zkserver/wire"
 )
@@ -13,7 +14,10 @@ import (
 // doPath calls Do and adds path to a resulting *[Error].
 func (c *Client) doPath(ctx context.Context, op wire.Op, path string, request, reply wire.Record) error {
 	_, err := c.Do(ctx, op, request, reply)
-	return withPath(err, path)
+	if e, ok := errors.AsType[*Error](err); ok {
+		e.Path = path
+	}
+	return err
 }
 
 // Create creates a znode and returns its path, including the suffix of a sequential znode. flags is
