@@ -1,12 +1,13 @@
 package mwtest
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"runtime"
 	"sync"
 	"syscall"
+
+	"github.com/mwqueue/mw/internal/sys/loopback"
 )
 
 // An Address is a reserved TCP address on the loopback interface. The reservation lasts until
@@ -25,7 +26,7 @@ type Address struct {
 // port if both sockets set SO_REUSEADDR (see socket(7)), and never picks that port as an ephemeral
 // port. On other systems the address is not reserved; it was merely free during the call.
 func HoldAddress() (*Address, error) {
-	fd, addr, err := bindLoopback()
+	fd, addr, err := loopback.Reserve(0)
 	if err != nil {
 		return nil, fmt.Errorf("mwtest: find a free port: %w", err)
 	}
@@ -47,41 +48,4 @@ func (a *Address) Release() {
 		syscall.Close(a.hold)
 		a.hold = -1
 	}
-}
-
-// bindLoopback binds a socket to a free port without listening on it.
-func bindLoopback() (int, *net.TCPAddr, error) {
-	syscall.ForkLock.RLock() // keeps child processes from inheriting the socket
-	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
-	if err == nil {
-		syscall.CloseOnExec(fd)
-	}
-	syscall.ForkLock.RUnlock()
-	if err != nil {
-		return -1, nil, err
-	}
-	addr, err := bindTo(fd)
-	if err != nil {
-		syscall.Close(fd)
-		return -1, nil, err
-	}
-	return fd, addr, nil
-}
-
-func bindTo(fd int) (*net.TCPAddr, error) {
-	if err := syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1); err != nil {
-		return nil, err
-	}
-	if err := syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil {
-		return nil, err
-	}
-	name, err := syscall.Getsockname(fd)
-	if err != nil {
-		return nil, err
-	}
-	at, ok := name.(*syscall.SockaddrInet4)
-	if !ok {
-		return nil, errors.New("the socket has no IPv4 address")
-	}
-	return &net.TCPAddr{IP: net.IP(at.Addr[:]), Port: at.Port}, nil
 }

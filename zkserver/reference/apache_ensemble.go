@@ -2,10 +2,11 @@ package reference
 
 import (
 	"fmt"
-	"net"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/mwqueue/mw/internal/sys/loopback"
 )
 
 // An Ensemble is a replicated group of Apache ZooKeeper servers.
@@ -60,6 +61,9 @@ func (e *Ensemble) Leader(t testing.TB) *Server {
 // freePort returns the port of FreeAddr.
 func freePort(t testing.TB) string {
 	t.Helper()
-	_, port, _ := net.SplitHostPort(FreeAddr(t))
+	port, err := loopback.FreePort()
+	if err != nil {
+		t.Fatalf("reference: find a free port: %v", err)
+	}
 	return port
 }

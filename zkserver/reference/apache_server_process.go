@@ -3,14 +3,12 @@ package reference
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -257,22 +255,9 @@ func (s *Server) await() {
 	}
 }
 
-// nextPort is the port that FreeAddr tries next.
-var nextPort atomic.Int32
-
-func init() { nextPort.Store(10_000 + rand.Int32N(20_000)) }
-
 // FreeAddr returns a loopback address that was free a moment ago. Its port is below the ephemeral
 // range, so the kernel cannot assign it to another socket while a killed server restarts.
 func FreeAddr(t testing.TB) string {
 	t.Helper()
-	for range 100 {
-		l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", nextPort.Add(1)))
-		if err == nil {
-			defer l.Close()
-			return l.Addr().String()
-		}
-	}
-	t.Fatal("reference: 100 ports in a row are taken")
-	return ""
+	return "127.0.0.1:" + freePort(t)
 }

@@ -4,18 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/internal/sys/fourletter"
+	"github.com/mwqueue/mw/internal/sys/loopback"
 )
 
 // ensembleSize is the number of servers in an ensemble.
@@ -66,7 +64,7 @@ func startEnsemble(ctx context.Context, kind func(int, []memberPorts) kind, cfg 
 	for i := range ports {
 		for _, port := range []*string{&ports[i].client, &ports[i].peer, &ports[i].election} {
 			var err error
-			if *port, err = lowPort(); err != nil {
+			if *port, err = loopback.FreePort(); err != nil {
 				return nil, err
 			}
 		}
@@ -87,25 +85,6 @@ func startEnsemble(ctx context.Context, kind func(int, []memberPorts) kind, cfg 
 		return nil, errors.Join(err, e.remove())
 	}
 	return e, nil
-}
-
-// nextPort is the port that lowPort tries next.
-var nextPort atomic.Int32
-
-func init() { nextPort.Store(10_000 + rand.Int32N(20_000)) }
-
-// lowPort returns a free port below the ephemeral range, so that the kernel cannot assign it to
-// another socket while a killed member restarts.
-func lowPort() (string, error) {
-	var err error
-	for range 100 {
-		port := fmt.Sprint(nextPort.Add(1))
-		var l net.Listener
-		if l, err = net.Listen("tcp", "127.0.0.1:"+port); err == nil {
-			return port, l.Close()
-		}
-	}
-	return "", err
 }
 
 func (e *ensemble) String() string { return e.kind.name }

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/mwqueue/mw/internal/sys/loopback"
 	"github.com/mwqueue/mw/zkserver/client"
 )
 
@@ -69,7 +70,7 @@ func startServer(ctx context.Context, k kind, cfg Config, settings ...string) (*
 	if err != nil {
 		return nil, err
 	}
-	port, err := freePort()
+	port, err := loopback.FreePort()
 	if err != nil {
 		return nil, err
 	}
@@ -78,16 +79,6 @@ func startServer(ctx context.Context, k kind, cfg Config, settings ...string) (*
 		return nil, errors.Join(err, s.remove())
 	}
 	return s, nil
-}
-
-func freePort() (string, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	defer l.Close()
-	_, port, err := net.SplitHostPort(l.Addr().String())
-	return port, err
 }
 
 func (s *server) addr() string { return "127.0.0.1:" + s.port }

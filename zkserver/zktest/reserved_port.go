@@ -5,6 +5,8 @@ import (
 	"net"
 	"sync"
 	"syscall"
+
+	"github.com/mwqueue/mw/internal/sys/loopback"
 )
 
 // A port is a loopback TCP listener that keeps its port reserved while it is closed. Between Close
@@ -48,7 +50,7 @@ func (p *port) Close() error {
 	}
 	err := p.ln.Close()
 	p.ln = nil
-	p.hold, _ = bindOnly(p.addr) // best effort: on failure, the port is not reserved
+	p.hold, _, _ = loopback.Reserve(p.addr.Port) // best effort: on failure, the port is not reserved
 	return err
 }
 
@@ -84,26 +86,4 @@ func (p *port) releaseLocked() {
 		syscall.Close(p.hold)
 		p.hold = -1
 	}
-}
-
-// bindOnly binds a socket to addr without listening on it.
-func bindOnly(addr *net.TCPAddr) (int, error) {
-	syscall.ForkLock.RLock()
-	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
-	if err == nil {
-		syscall.CloseOnExec(fd)
-	}
-	syscall.ForkLock.RUnlock()
-	if err != nil {
-		return -1, err
-	}
-	to := &syscall.SockaddrInet4{Port: addr.Port, Addr: [4]byte(addr.IP.To4())}
-	if err := syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1); err == nil {
-		err = syscall.Bind(fd, to)
-		if err == nil {
-			return fd, nil
-		}
-	}
-	syscall.Close(fd)
-	return -1, err
 }
