@@ -3,7 +3,6 @@ package zkbench
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -37,45 +36,34 @@ var ensembleShapes = []shape{{64, 1}, {8, 64}}
 // and "set" requests on all members, reads on the followers, and the write outage after the leader
 // is killed or stopped. It calls the progress function with a description of each step.
 func RunEnsemble(ctx context.Context, cfg EnsembleConfig, progress func(string)) (*EnsembleReport, error) {
-	var err error
-	if cfg.Config, err = cfg.Config.withDefaults(); err != nil {
+	b, empty, err := newBench(cfg.Config, progress)
+	if err != nil {
 		return nil, err
 	}
-	cfg.Kills, cfg.Stops = cmp.Or(cfg.Kills, 30), cmp.Or(cfg.Stops, 10)
-	b := &ensembleBench{cfg: cfg, progress: progress, kinds: ensembleKinds}
-	if cfg.Alone {
-		b.kinds = b.kinds[:1]
+	r := &EnsembleReport{Report: *empty}
+	if err = b.ensembleThroughput(ctx, r); err == nil {
+		err = b.failovers(ctx, r, cmp.Or(cfg.Kills, 30), cmp.Or(cfg.Stops, 10))
 	}
-	r := &EnsembleReport{Report: Report{Rounds: cfg.Rounds, Tries: cfg.Tries, Time: cfg.Time, WarmUp: max(cfg.WarmUp, 0)}}
-	for _, step := range []func(context.Context, *EnsembleReport) error{b.throughput, b.failovers} {
-		if err := step(ctx, r); err != nil {
-			return r, fmt.Errorf("zkbench: %w", err)
-		}
+	if err != nil {
+		return r, fmt.Errorf("zkbench: %w", err)
 	}
 	return r, nil
 }
 
-type ensembleBench struct {
-	cfg      EnsembleConfig
-	progress func(string)
-	kinds    []func(int, []memberPorts) kind
-}
-
-func (b *ensembleBench) wanted(name string) bool {
-	return len(b.cfg.Rows) == 0 || slices.Contains(b.cfg.Rows, name)
-}
-
-// throughput measures every operation with every load [shape].
-func (b *ensembleBench) throughput(ctx context.Context, r *EnsembleReport) error {
+// ensembleThroughput measures every operation with every load [shape].
+func (b *bench) ensembleThroughput(ctx context.Context, r *EnsembleReport) error {
 	for _, op := range operations {
 		if !slices.Contains(EnsembleRows, op.name) || !b.wanted(op.name) {
 			continue
 		}
 		for _, sh := range ensembleShapes {
 			b.progress(fmt.Sprintf("%s %v on three members", op.name, sh))
-			row, err := b.row(ctx, op, sh)
+			row, err := measureRow(ctx, b, b.startEnsemble, op, sh)
 			if err != nil {
 				return err
+			}
+			if !op.write {
+				row.Operation += " on followers"
 			}
 			r.Rows = append(r.Rows, row)
 		}
@@ -83,75 +71,14 @@ func (b *ensembleBench) throughput(ctx context.Context, r *EnsembleReport) error
 	return nil
 }
 
-// row measures one row of the report, which is one operation with one load [shape]. It starts fresh
-// ensembles for the row.
-func (b *ensembleBench) row(ctx context.Context, op operation, sh shape) (Row, error) {
-	ensembles, err := b.startAll(ctx)
-	if err != nil {
-		return Row{}, err
-	}
-	defer removeEnsembles(ensembles)
-	for _, e := range ensembles {
-		on, err := targetFor(ctx, e, op)
-		if err != nil {
-			return Row{}, err
-		}
-		if err := warmUp(ctx, on, op, b.cfg.WarmUp, b.progress); err != nil {
-			return Row{}, err
-		}
-	}
-	samples := make([][]sample, len(ensembles))
-	for round := -1; round < b.cfg.Rounds; round++ { // round -1 is an unmeasured warm-up
-		for i := range ensembles {
-			which := (i + round + 1) % len(ensembles)
-			on, err := targetFor(ctx, ensembles[which], op)
-			if err != nil {
-				return Row{}, err
-			}
-			got, err := measureRound(ctx, b.cfg.Config, on, op, sh, round)
-			if err != nil {
-				return Row{}, err
-			}
-			if round >= 0 {
-				samples[which] = append(samples[which], got)
-			}
-		}
-	}
-	row := newRow(op, sh, samples)
-	if !op.write {
-		row.Operation += " on followers"
-	}
-	return row, nil
-}
-
 // targetFor returns the members that op is measured on: all members for a write, and the followers
 // for a read.
-func targetFor(ctx context.Context, e *ensemble, op operation) (target, error) {
+func (e *ensemble) targetFor(ctx context.Context, op operation) (target, error) {
 	_, others, err := e.roles(ctx)
 	if err != nil || op.write {
 		return e, err
 	}
 	return followers{e, others}, nil
-}
-
-func (b *ensembleBench) startAll(ctx context.Context) ([]*ensemble, error) {
-	var all []*ensemble
-	for _, k := range b.kinds {
-		e, err := startEnsemble(ctx, k, b.cfg.Config)
-		if err != nil {
-			return nil, errors.Join(err, removeEnsembles(all))
-		}
-		all = append(all, e)
-	}
-	return all, nil
-}
-
-func removeEnsembles(all []*ensemble) error {
-	var errs []error
-	for _, e := range all {
-		errs = append(errs, e.remove())
-	}
-	return errors.Join(errs...)
 }
 
 // Print writes the report as tables.

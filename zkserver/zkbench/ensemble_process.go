@@ -30,7 +30,7 @@ type memberPorts struct{ client, peer, election string }
 
 // ensembleKinds has one function for mw and one for Apache ZooKeeper. Each function returns the
 // [kind] that launches the ensemble member with the given number. Members are numbered from 1.
-var ensembleKinds = []func(number int, ports []memberPorts) kind{mwMember, apacheMember}
+var ensembleKinds = map[string]func(number int, ports []memberPorts) kind{ours.name: mwMember, apache.name: apacheMember}
 
 func mwMember(number int, ports []memberPorts) kind {
 	return kind{ours.name, func(s *server) *exec.Cmd {
@@ -59,7 +59,7 @@ func apacheMember(number int, ports []memberPorts) kind {
 }
 
 // startEnsemble starts three servers and waits until all of them respond.
-func startEnsemble(ctx context.Context, kind func(int, []memberPorts) kind, cfg Config) (*ensemble, error) {
+func (b *bench) startEnsemble(ctx context.Context, of kind) (*ensemble, error) {
 	ports := make([]memberPorts, ensembleSize)
 	for i := range ports {
 		for _, port := range []*string{&ports[i].client, &ports[i].peer, &ports[i].election} {
@@ -72,12 +72,12 @@ func startEnsemble(ctx context.Context, kind func(int, []memberPorts) kind, cfg 
 	e := &ensemble{}
 	g, starting := errgroup.WithContext(ctx)
 	for i, p := range ports {
-		k := kind(i+1, ports)
-		dir, err := os.MkdirTemp(cfg.Dir, fmt.Sprintf("zkbench-%s-%d-", k.name, i+1))
+		k := ensembleKinds[of.name](i+1, ports)
+		dir, err := os.MkdirTemp(b.cfg.Dir, fmt.Sprintf("zkbench-%s-%d-", k.name, i+1))
 		if err != nil {
 			return nil, errors.Join(err, e.remove())
 		}
-		s := &server{kind: k, cfg: cfg, dir: dir, port: p.client}
+		s := &server{kind: k, cfg: b.cfg, dir: dir, port: p.client}
 		e.kind, e.members = k, append(e.members, s)
 		g.Go(func() error { _, err := s.start(starting); return err })
 	}
@@ -111,13 +111,7 @@ func (e *ensemble) usage() (usage, error) {
 	return sum, nil
 }
 
-func (e *ensemble) remove() error {
-	var errs []error
-	for _, s := range e.members {
-		errs = append(errs, s.remove())
-	}
-	return errors.Join(errs...)
-}
+func (e *ensemble) remove() error { return removeAll(e.members) }
 
 // roles waits until one member is the leader and all others are followers, and returns them.
 func (e *ensemble) roles(ctx context.Context) (leader *server, followers []*server, err error) {

@@ -16,54 +16,38 @@ import (
 )
 
 // failovers repeatedly kills or stops the leader of each ensemble, and records the outages.
-func (b *ensembleBench) failovers(ctx context.Context, r *EnsembleReport) error {
+func (b *bench) failovers(ctx context.Context, r *EnsembleReport, kills, stops int) error {
 	for _, f := range []struct {
 		row, what string
 		times     int
 		end       func(*server)
 		took      func(outage) time.Duration
 	}{
-		{"kill", "killed", b.cfg.Kills, (*server).kill, func(o outage) time.Duration { return o.next }},
-		{"stop", "stopped", b.cfg.Stops, (*server).stop, func(o outage) time.Duration { return o.longest }},
+		{"kill", "killed", kills, (*server).kill, func(o outage) time.Duration { return o.next }},
+		{"stop", "stopped", stops, (*server).stop, func(o outage) time.Duration { return o.longest }},
 	} {
 		if !b.wanted(f.row) {
 			continue
 		}
-		ensembles, err := b.startAll(ctx)
+		ensembles, err := starter[*ensemble](b.startEnsemble).each(ctx, b.kinds)
 		if err != nil {
 			return err
 		}
 		results, own := make([]Failover, len(ensembles)), make([]Failover, len(ensembles))
-		err = b.alternate(ctx, f.times, ensembles, func(i int, e *ensemble) error {
+		for _, i := range alternate(f.times, len(ensembles)) {
+			e := ensembles[i]
 			others, leaders, err := e.failOver(ctx, f.end)
 			if err != nil {
-				return err
+				return errors.Join(err, removeAll(ensembles))
 			}
 			b.progress(fmt.Sprintf("%v, %s: %v", e, f.what, f.took(others).Round(time.Millisecond/10)))
 			results[i].add(f.what, e, others, f.took(others))
 			own[i].add(f.what+", its own client", e, leaders, f.took(leaders))
-			return nil
-		})
-		if err = errors.Join(err, removeEnsembles(ensembles)); err != nil {
+		}
+		if err := errors.Join(context.Cause(ctx), removeAll(ensembles)); err != nil {
 			return err
 		}
 		r.Failovers = slices.Concat(r.Failovers, results, own)
-	}
-	return nil
-}
-
-// alternate calls f the given number of times for each ensemble, rotating the order in each round.
-func (b *ensembleBench) alternate(ctx context.Context, times int, ensembles []*ensemble, f func(int, *ensemble) error) error {
-	for round := range times {
-		for i := range ensembles {
-			which := (i + round) % len(ensembles)
-			if err := f(which, ensembles[which]); err != nil {
-				return err
-			}
-			if ctx.Err() != nil {
-				return context.Cause(ctx)
-			}
-		}
 	}
 	return nil
 }

@@ -85,6 +85,8 @@ func (s *server) addr() string { return "127.0.0.1:" + s.port }
 
 func (s *server) addrs() []string { return []string{s.addr()} }
 
+func (s *server) targetFor(context.Context, operation) (target, error) { return s, nil }
+
 func (s *server) String() string { return s.kind.name }
 
 // start starts the process and returns the time until it answers its first request.

@@ -32,7 +32,7 @@ func (b *bench) snapshots(ctx context.Context, r *Report) error {
 	var servers []*server
 	defer func() { removeAll(servers) }()
 	for _, settings := range [][]string{snapshotsOff, snapshotsOn} {
-		pair, err := b.startAll(ctx, settings...)
+		pair, err := b.servers(settings...).each(ctx, b.kinds)
 		if err != nil {
 			return err
 		}
@@ -59,7 +59,7 @@ func (b *bench) measureWithSnapshots(ctx context.Context, r *Report, servers []*
 		if op.name != "create" && op.name != "set" {
 			continue
 		}
-		samples, err := b.rounds(ctx, servers, op, snapshotShape)
+		samples, err := measureRounds(ctx, b.cfg, servers, op, snapshotShape)
 		if err != nil {
 			return err
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"os"
 	"slices"
 	"time"
@@ -85,15 +86,10 @@ func (c Config) withDefaults() (Config, error) {
 // Run runs the measurements that cfg selects, and calls progress with a description of each step.
 // It saturates the machine for several minutes.
 func Run(ctx context.Context, cfg Config, progress func(string)) (*Report, error) {
-	cfg, err := cfg.withDefaults()
+	b, r, err := newBench(cfg, progress)
 	if err != nil {
 		return nil, err
 	}
-	b := &bench{cfg: cfg, progress: progress, kinds: []kind{ours, apache}}
-	if cfg.Alone {
-		b.kinds = b.kinds[:1]
-	}
-	r := &Report{Rounds: cfg.Rounds, Tries: cfg.Tries, Time: cfg.Time, WarmUp: max(cfg.WarmUp, 0)}
 	for _, step := range []func(context.Context, *Report) error{b.throughput, b.sessionRate, b.fanOut, b.snapshots, b.coldStart, b.largeTree} {
 		if err := step(ctx, r); err != nil {
 			return r, fmt.Errorf("zkbench: %w", err)
@@ -106,6 +102,25 @@ type bench struct {
 	cfg      Config
 	progress func(string)
 	kinds    []kind
+}
+
+// newBench returns a benchmark and its empty report.
+func newBench(cfg Config, progress func(string)) (*bench, *Report, error) {
+	cfg, err := cfg.withDefaults()
+	if err != nil {
+		return nil, nil, err
+	}
+	b := &bench{cfg: cfg, progress: progress, kinds: []kind{ours, apache}}
+	if cfg.Alone {
+		b.kinds = b.kinds[:1]
+	}
+	return b, &Report{Rounds: cfg.Rounds, Tries: cfg.Tries, Time: cfg.Time, WarmUp: max(cfg.WarmUp, 0)}, nil
+}
+
+// A deployment is a server or an ensemble that a benchmark has started.
+type deployment interface {
+	targetFor(context.Context, operation) (target, error)
+	remove() error
 }
 
 // wanted reports whether Config.Rows selects the named measurement.
@@ -127,7 +142,7 @@ func (b *bench) throughput(ctx context.Context, r *Report) error {
 				continue // such a load would keep hundreds of megabytes in flight, and would mostly measure buffering
 			}
 			b.progress(fmt.Sprintf("%s %v", op.name, sh))
-			row, err := b.row(ctx, op, sh)
+			row, err := measureRow(ctx, b, b.servers(), op, sh)
 			if err != nil {
 				return err
 			}
@@ -137,52 +152,70 @@ func (b *bench) throughput(ctx context.Context, r *Report) error {
 	return nil
 }
 
-// row measures one row of the report, which is one operation with one load [shape]. It starts fresh
-// servers, so that znodes from earlier rows cannot affect the result.
-func (b *bench) row(ctx context.Context, op operation, sh shape) (Row, error) {
-	servers, err := b.startAll(ctx)
+// measureRow measures one row of the report, which is one operation with one load [shape]. It starts
+// fresh servers, so that znodes from earlier rows cannot affect the result.
+func measureRow[D deployment](ctx context.Context, b *bench, start starter[D], op operation, sh shape) (Row, error) {
+	all, err := start.each(ctx, b.kinds)
 	if err != nil {
 		return Row{}, err
 	}
-	defer removeAll(servers)
-	for _, s := range servers {
-		if err := warmUp(ctx, s, op, b.cfg.WarmUp, b.progress); err != nil {
+	defer removeAll(all)
+	for _, d := range all {
+		on, err := d.targetFor(ctx, op)
+		if err != nil {
+			return Row{}, err
+		}
+		if err := warmUp(ctx, on, op, b.cfg.WarmUp, b.progress); err != nil {
 			return Row{}, err
 		}
 	}
-	samples, err := b.rounds(ctx, servers, op, sh)
+	samples, err := measureRounds(ctx, b.cfg, all, op, sh)
 	if err != nil {
 		return Row{}, err
 	}
 	return newRow(op, sh, samples), nil
 }
 
-// rounds measures an operation on the servers alternately, and returns each server's samples.
-func (b *bench) rounds(ctx context.Context, servers []*server, op operation, sh shape) ([][]sample, error) {
-	samples := make([][]sample, len(servers))
-	for round := -1; round < b.cfg.Rounds; round++ { // round -1 is an unmeasured warm-up
-		for i := range servers {
-			which := (i + round + 1) % len(servers)
-			got, err := measureRound(ctx, b.cfg, servers[which], op, sh, round)
-			if err != nil {
-				return nil, err
-			}
-			if round >= 0 {
-				samples[which] = append(samples[which], got)
-			}
+// measureRounds measures an operation on the deployments alternately, and returns the samples of each.
+func measureRounds[D deployment](ctx context.Context, cfg Config, all []D, op operation, sh shape) ([][]sample, error) {
+	samples := make([][]sample, len(all))
+	for round, i := range alternate(1+cfg.Rounds, len(all)) {
+		on, err := all[i].targetFor(ctx, op)
+		if err != nil {
+			return nil, err
+		}
+		got, err := measureRound(ctx, cfg, on, op, sh, round)
+		if err != nil {
+			return nil, err
+		}
+		if round > 0 { // round 0 is an unmeasured warm-up
+			samples[i] = append(samples[i], got)
 		}
 	}
 	return samples, nil
 }
 
+// alternate yields each round with each index below n, and rotates the order of the indexes between rounds.
+func alternate(rounds, n int) iter.Seq2[int, int] {
+	return func(yield func(round, i int) bool) {
+		for round := range rounds {
+			for i := range n {
+				if !yield(round, (i+round)%n) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // measureRound measures one round, and retries up to Config.Tries times if CPU steal time is high.
-// Round -1 is a warm-up and is never retried.
+// Round 0 is a warm-up and is never retried.
 func measureRound(ctx context.Context, cfg Config, s target, op operation, sh shape, round int) (sample, error) {
-	if round < 0 {
+	if round == 0 {
 		return measure(ctx, s, op, sh, 0, cfg.Time)
 	}
 	got, stolen, err := cpusteal.Quietest(cfg.Tries, func(try int) (sample, error) {
-		return measure(ctx, s, op, sh, 1+round+try*cfg.Rounds, cfg.Time)
+		return measure(ctx, s, op, sh, round+try*cfg.Rounds, cfg.Time)
 	})
 	got.stolen = stolen
 	return got, err
@@ -197,23 +230,30 @@ func measure(ctx context.Context, s target, op operation, sh shape, round int, d
 	return l.run(ctx, s, d)
 }
 
-func (b *bench) startAll(ctx context.Context, settings ...string) ([]*server, error) {
-	var servers []*server
-	for _, k := range b.kinds {
-		s, err := startServer(ctx, k, b.cfg, settings...)
-		if err != nil {
-			removeAll(servers)
-			return nil, err
-		}
-		servers = append(servers, s)
-	}
-	return servers, nil
+// A starter starts a deployment of one implementation.
+type starter[D deployment] func(context.Context, kind) (D, error)
+
+// servers returns a starter of standalone servers with the given settings.
+func (b *bench) servers(settings ...string) starter[*server] {
+	return func(ctx context.Context, k kind) (*server, error) { return startServer(ctx, k, b.cfg, settings...) }
 }
 
-func removeAll(servers []*server) {
-	for _, s := range servers {
-		_ = s.remove()
+func (start starter[D]) each(ctx context.Context, kinds []kind) (all []D, err error) {
+	for _, k := range kinds {
+		d, err := start(ctx, k)
+		if err != nil {
+			return nil, errors.Join(err, removeAll(all))
+		}
+		all = append(all, d)
 	}
+	return all, nil
+}
+
+func removeAll[D deployment](all []D) (err error) {
+	for _, d := range all {
+		err = errors.Join(err, d.remove())
+	}
+	return err
 }
 
 // measureFigure takes a measurement with f, alternating between mw and Apache ZooKeeper, and adds
@@ -221,19 +261,16 @@ func removeAll(servers []*server) {
 func (b *bench) measureFigure(ctx context.Context, r *Report, name, unit string, lowIsGood bool, rounds int, f func(*server) (float64, error)) error {
 	b.progress(name)
 	values := make([][]float64, len(b.kinds))
-	for round := range rounds {
-		for i := range b.kinds {
-			which := (i + round) % len(b.kinds)
-			s, err := startServer(ctx, b.kinds[which], b.cfg)
-			if err != nil {
-				return err
-			}
-			v, err := f(s)
-			if err = errors.Join(err, s.remove()); err != nil {
-				return fmt.Errorf("%s of %s: %w", name, b.kinds[which].name, err)
-			}
-			values[which] = append(values[which], v)
+	for _, which := range alternate(rounds, len(b.kinds)) {
+		s, err := startServer(ctx, b.kinds[which], b.cfg)
+		if err != nil {
+			return err
 		}
+		v, err := f(s)
+		if err = errors.Join(err, s.remove()); err != nil {
+			return fmt.Errorf("%s of %s: %w", name, b.kinds[which].name, err)
+		}
+		values[which] = append(values[which], v)
 	}
 	r.Figures = append(r.Figures, newFigure(name, unit, lowIsGood, values))
 	return nil
