@@ -132,7 +132,7 @@ func newLatencies() *hdrhistogram.Histogram { return hdrhistogram.New(1, int64(t
 type loop struct {
 	client *client.Client
 	stop   *atomic.Bool
-	next   func() (wire.Op, wire.Record, wire.Record)
+	next   generator
 
 	took   *hdrhistogram.Histogram
 	left   int // number of requests in flight
@@ -156,7 +156,7 @@ func (l *loop) run(ctx context.Context, inFlight int) error {
 		r := new(request)
 		r.Done = func(*client.Call) { l.done(r) }
 		l.mu.Lock()
-		r.Op, r.Request, r.Reply = l.next()
+		r.Op, r.Request = l.next()
 		l.mu.Unlock()
 		r.sent = time.Now()
 		if err := l.client.Send(ctx, &r.Call); err != nil {
@@ -182,7 +182,7 @@ func (l *loop) done(r *request) {
 		l.took.RecordValue(int64(now.Sub(r.sent)))
 	}
 	if !l.stop.Load() && l.err == nil {
-		r.Op, r.Request, r.Reply = l.next()
+		r.Op, r.Request = l.next()
 		r.sent = now
 		if l.client.TrySend(&r.Call) {
 			return

@@ -138,15 +138,10 @@ func (s *server) stop() {
 	if s.cmd == nil || s.cmd.Process == nil {
 		return
 	}
-	_ = syscall.Kill(-s.cmd.Process.Pid, syscall.SIGTERM)
-	done := make(chan struct{})
-	go func() { _ = s.cmd.Wait(); close(done) }() // exits with the process
-	select {
-	case <-done:
-	case <-time.After(20 * time.Second):
-		_ = syscall.Kill(-s.cmd.Process.Pid, syscall.SIGKILL)
-		<-done
-	}
+	group := -s.cmd.Process.Pid
+	_ = syscall.Kill(group, syscall.SIGTERM)
+	defer time.AfterFunc(20*time.Second, func() { _ = syscall.Kill(group, syscall.SIGKILL) }).Stop()
+	_ = s.cmd.Wait()
 	s.cmd = nil
 }
 

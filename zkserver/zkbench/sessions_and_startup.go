@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -21,10 +22,10 @@ func (b *bench) sessionRate(ctx context.Context, r *Report) error {
 	return b.measureFigure(ctx, r, "sessions made and closed", "1/s", false, b.cfg.Rounds, func(s *server) (float64, error) {
 		rate := 0.0
 		for _, d := range []time.Duration{b.cfg.Time, b.cfg.Time} { // the first pass is a warm-up
-			counts := make([]int, sides)
+			var sessions atomic.Int64
 			g, ctx := errgroup.WithContext(ctx)
 			began := time.Now()
-			for i := range sides {
+			for range sides {
 				g.Go(func() error {
 					for time.Since(began) < d {
 						c, err := client.Dial(ctx, client.Config{Servers: []string{s.addr()}})
@@ -34,7 +35,7 @@ func (b *bench) sessionRate(ctx context.Context, r *Report) error {
 						if err := c.Close(); err != nil {
 							return err
 						}
-						counts[i]++
+						sessions.Add(1)
 					}
 					return nil
 				})
@@ -42,11 +43,7 @@ func (b *bench) sessionRate(ctx context.Context, r *Report) error {
 			if err := g.Wait(); err != nil {
 				return 0, err
 			}
-			sum := 0
-			for _, n := range counts {
-				sum += n
-			}
-			rate = float64(sum) / time.Since(began).Seconds()
+			rate = float64(sessions.Load()) / time.Since(began).Seconds()
 		}
 		return rate, nil
 	})

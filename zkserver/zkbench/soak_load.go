@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"os"
 	"strconv"
 	"sync"
@@ -200,17 +199,12 @@ func (h *soakClient) shortSession(ctx context.Context) error {
 // closing the session. The server must expire the session.
 func (h *soakClient) abandonSession() error {
 	h.soak.sessions.Add(1)
-	nc, err := net.DialTimeout("tcp", h.soak.cfg.Servers[0], fanOutTimeout)
+	w, err := newWatcher(h.soak.cfg.Servers[0], 2_000)
 	if err != nil {
 		return err
 	}
-	defer nc.Close()
-	w := newWatcherOn(nc)
-	if _, err := w.roundTrip(&wire.ConnectRequest{TimeoutMillis: 2_000, Password: make([]byte, 16)}); err != nil {
-		return err
-	}
+	defer w.nc.Close()
 	h.next++
-	_, err = w.roundTrip(&wire.RequestHeader{Xid: 1, Op: wire.OpCreate},
+	return w.roundTrip(&wire.RequestHeader{Xid: 1, Op: wire.OpCreate},
 		&wire.CreateRequest{Path: h.dir + "/v" + strconv.Itoa(h.next), Data: value, ACL: client.OpenACL, Flags: wire.FlagEphemeral})
-	return err
 }

@@ -2,7 +2,6 @@ package zkbench
 
 import (
 	"fmt"
-	"slices"
 	"time"
 )
 
@@ -42,12 +41,7 @@ func Judge(samples []Sample) (v Verdict, ok bool) {
 }
 
 func medianP99(samples []Sample) time.Duration {
-	all := make([]time.Duration, len(samples))
-	for i, s := range samples {
-		all[i] = s.P99
-	}
-	slices.Sort(all)
-	return all[len(all)/2].Round(10 * time.Microsecond)
+	return median(samples, func(s Sample) time.Duration { return s.P99 }).Round(10 * time.Microsecond)
 }
 
 // checkTrend checks that the usage of one resource is stable. A rise up to the floor parameter is

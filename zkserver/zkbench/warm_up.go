@@ -30,20 +30,17 @@ func warmUp(ctx context.Context, s target, op operation, d time.Duration, progre
 	return err
 }
 
-func createsAndDeletes(dir string) func() (wire.Op, wire.Record, wire.Record) {
+func createsAndDeletes(dir string) generator {
 	exists := false
-	return func() (wire.Op, wire.Record, wire.Record) {
+	return func() (wire.Op, wire.Record) {
 		if exists = !exists; exists {
-			return wire.OpCreate, &wire.CreateRequest{Path: dir + "/n", Data: value, ACL: client.OpenACL}, nil
+			return wire.OpCreate, &wire.CreateRequest{Path: dir + "/n", Data: value, ACL: client.OpenACL}
 		}
-		return wire.OpDelete, &wire.DeleteRequest{Path: dir + "/n", Version: -1}, nil
+		return wire.OpDelete, &wire.DeleteRequest{Path: dir + "/n", Version: -1}
 	}
 }
 
-func multisThatLeaveNothing(dir string) func() (wire.Op, wire.Record, wire.Record) {
-	next, ops := createsAndDeletes(dir), make([]wire.MultiOp, 100)
-	for i := range ops {
-		ops[i].Op, ops[i].Request, _ = next()
-	}
-	return func() (wire.Op, wire.Record, wire.Record) { return wire.OpMulti, &wire.MultiRequest{Ops: ops}, nil }
+func multisThatLeaveNothing(dir string) generator {
+	request := multiOf(createsAndDeletes(dir))
+	return func() (wire.Op, wire.Record) { return wire.OpMulti, request }
 }

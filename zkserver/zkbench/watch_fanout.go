@@ -5,11 +5,12 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"sync"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mwqueue/mw/internal/sys/gopool"
 	"github.com/mwqueue/mw/zkserver/client"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
@@ -36,13 +37,10 @@ func fanOut(ctx context.Context, s *server, watchers, rounds int) (float64, erro
 	if _, err := c.Create(ctx, "/watched", nil, wire.FlagPersistent, client.OpenACL); err != nil {
 		return 0, err
 	}
-	all := make([]*watcher, watchers)
-	g, _ := errgroup.WithContext(ctx)
-	g.SetLimit(64)
-	for i := range all {
-		g.Go(func() (err error) { all[i], err = newWatcher(s.addr()); return err })
-	}
-	err = g.Wait()
+	addrs := slices.Repeat(s.addrs(), watchers)
+	all, err := gopool.Map(ctx, 64, addrs, func(_ context.Context, addr string) (*watcher, error) {
+		return newWatcher(addr, 40_000)
+	})
 	defer func() {
 		for _, w := range all {
 			if w != nil {
@@ -75,30 +73,16 @@ func fire(ctx context.Context, c *client.Client, all []*watcher) (time.Duration,
 	if err := g.Wait(); err != nil {
 		return 0, err
 	}
-	var heard sync.WaitGroup
-	errs := make(chan error, 1)
+	var heard errgroup.Group
 	for _, w := range all {
-		heard.Go(func() { // exits on the event or at the connection's deadline
-			if err := w.awaitEvent(); err != nil {
-				select {
-				case errs <- err:
-				default:
-				}
-			}
-		})
+		heard.Go(w.awaitFrame) // returns on the event or at the connection's deadline
 	}
 	began := time.Now()
 	if _, err := c.Set(ctx, "/watched", value, -1); err != nil {
 		return 0, err
 	}
-	heard.Wait()
-	took := time.Since(began)
-	select {
-	case err := <-errs:
-		return 0, err
-	default:
-		return took, nil
-	}
+	err := heard.Wait()
+	return time.Since(began), err
 }
 
 // A watcher is a raw connection with a session.
@@ -111,13 +95,13 @@ type watcher struct {
 // fanOutTimeout limits each wait of a watcher.
 const fanOutTimeout = time.Minute
 
-func newWatcher(addr string) (*watcher, error) {
-	nc, err := net.Dial("tcp", addr)
+func newWatcher(addr string, sessionMillis int32) (*watcher, error) {
+	nc, err := net.DialTimeout("tcp", addr, fanOutTimeout)
 	if err != nil {
 		return nil, err
 	}
-	w := newWatcherOn(nc)
-	_, err = w.roundTrip(&wire.ConnectRequest{TimeoutMillis: 40_000, Password: make([]byte, 16)})
+	w := &watcher{nc: nc, in: bufio.NewReaderSize(nc, 512)}
+	err = w.roundTrip(&wire.ConnectRequest{TimeoutMillis: sessionMillis, Password: make([]byte, 16)})
 	if err != nil {
 		nc.Close()
 		return nil, err
@@ -125,36 +109,27 @@ func newWatcher(addr string) (*watcher, error) {
 	return w, nil
 }
 
-func newWatcherOn(nc net.Conn) *watcher { return &watcher{nc: nc, in: bufio.NewReaderSize(nc, 512)} }
-
 // roundTrip sends records as one frame and reads the reply.
-func (w *watcher) roundTrip(records ...wire.Record) ([]byte, error) {
+func (w *watcher) roundTrip(records ...wire.Record) error {
 	b, start := wire.BeginFrame(nil)
 	for _, r := range records {
 		b = r.Append(b)
 	}
 	wire.EndFrame(b, start)
 	if err := w.nc.SetDeadline(time.Now().Add(fanOutTimeout)); err != nil {
-		return nil, err
+		return err
 	}
 	if _, err := w.nc.Write(b); err != nil {
-		return nil, err
+		return err
 	}
-	return w.read()
+	return w.awaitFrame()
 }
 
-func (w *watcher) read() (frame []byte, err error) {
-	frame, err = wire.ReadFrame(w.in, w.buf, 4096)
-	w.buf = frame
-	return frame, err
+func (w *watcher) awaitFrame() (err error) {
+	w.buf, err = wire.ReadFrame(w.in, w.buf, 4096)
+	return err
 }
 
 func (w *watcher) watch() error {
-	_, err := w.roundTrip(&wire.RequestHeader{Xid: 1, Op: wire.OpExists}, &wire.PathWatchRequest{Path: "/watched", Watch: true})
-	return err
-}
-
-func (w *watcher) awaitEvent() error {
-	_, err := w.read()
-	return err
+	return w.roundTrip(&wire.RequestHeader{Xid: 1, Op: wire.OpExists}, &wire.PathWatchRequest{Path: "/watched", Watch: true})
 }

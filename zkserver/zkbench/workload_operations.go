@@ -22,8 +22,11 @@ type operation struct {
 	prepare func(ctx context.Context, c *client.Client, dir string) error
 
 	// requests returns a generator of one connection's requests.
-	requests func(dir string) func() (wire.Op, wire.Record, wire.Record)
+	requests func(dir string) generator
 }
+
+// A generator returns the next request of a connection.
+type generator func() (wire.Op, wire.Record)
 
 // The keys constant is the number of znodes that each connection reads and writes.
 const keys = 100
@@ -70,43 +73,43 @@ func paths(dir string) func() string {
 // The generators below allocate a new record for each request, because a generator may be called
 // again before Send has encoded the previous record.
 
-func creates(dir string) func() (wire.Op, wire.Record, wire.Record) {
+func creates(dir string) generator {
 	n := 0
-	return func() (wire.Op, wire.Record, wire.Record) {
+	return func() (wire.Op, wire.Record) {
 		n++
-		return wire.OpCreate, &wire.CreateRequest{Path: dir + "/n" + strconv.Itoa(n), Data: value, ACL: client.OpenACL}, nil
+		return wire.OpCreate, &wire.CreateRequest{Path: dir + "/n" + strconv.Itoa(n), Data: value, ACL: client.OpenACL}
 	}
 }
 
-func sets(dir string) func() (wire.Op, wire.Record, wire.Record) {
+func sets(dir string) generator {
 	path := paths(dir)
-	return func() (wire.Op, wire.Record, wire.Record) {
-		return wire.OpSetData, &wire.SetDataRequest{Path: path(), Data: value, Version: -1}, nil
+	return func() (wire.Op, wire.Record) {
+		return wire.OpSetData, &wire.SetDataRequest{Path: path(), Data: value, Version: -1}
 	}
 }
 
-func gets(dir string) func() (wire.Op, wire.Record, wire.Record) {
+func gets(dir string) generator {
 	return reads(wire.OpGetData, paths(dir))
 }
 
-func existences(dir string) func() (wire.Op, wire.Record, wire.Record) {
+func existences(dir string) generator {
 	return reads(wire.OpExists, paths(dir))
 }
 
-func listings(dir string) func() (wire.Op, wire.Record, wire.Record) {
+func listings(dir string) generator {
 	return reads(wire.OpGetChildren, func() string { return dir })
 }
 
-func reads(op wire.Op, path func() string) func() (wire.Op, wire.Record, wire.Record) {
-	return func() (wire.Op, wire.Record, wire.Record) {
-		return op, &wire.PathWatchRequest{Path: path()}, nil
+func reads(op wire.Op, path func() string) generator {
+	return func() (wire.Op, wire.Record) {
+		return op, &wire.PathWatchRequest{Path: path()}
 	}
 }
 
 // mixes generates a mixed workload of nine getData requests for each setData request.
-func mixes(dir string) func() (wire.Op, wire.Record, wire.Record) {
+func mixes(dir string) generator {
 	get, set, n := gets(dir), sets(dir), 0
-	return func() (wire.Op, wire.Record, wire.Record) {
+	return func() (wire.Op, wire.Record) {
 		if n++; n%10 == 0 {
 			return set()
 		}
@@ -115,14 +118,16 @@ func mixes(dir string) func() (wire.Op, wire.Record, wire.Record) {
 }
 
 // multis generates multi requests that contain 100 creates each.
-func multis(dir string) func() (wire.Op, wire.Record, wire.Record) {
-	n := 0
-	return func() (wire.Op, wire.Record, wire.Record) {
-		ops := make([]wire.MultiOp, 100)
-		for i := range ops {
-			n++
-			ops[i] = wire.MultiOp{Op: wire.OpCreate, Request: &wire.CreateRequest{Path: dir + "/n" + strconv.Itoa(n), Data: value, ACL: client.OpenACL}}
-		}
-		return wire.OpMulti, &wire.MultiRequest{Ops: ops}, nil
+func multis(dir string) generator {
+	create := creates(dir)
+	return func() (wire.Op, wire.Record) { return wire.OpMulti, multiOf(create) }
+}
+
+// multiOf combines the next 100 requests of a generator.
+func multiOf(next generator) *wire.MultiRequest {
+	ops := make([]wire.MultiOp, 100)
+	for i := range ops {
+		ops[i].Op, ops[i].Request = next()
 	}
+	return &wire.MultiRequest{Ops: ops}
 }
