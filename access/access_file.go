@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -160,12 +161,7 @@ func (f *File) loadKeys(d document) (err error) {
 }
 
 func signedByAny(c *x509.Certificate, roots []*x509.Certificate) bool {
-	for _, root := range roots {
-		if c.CheckSignatureFrom(root) == nil {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(roots, func(root *x509.Certificate) bool { return c.CheckSignatureFrom(root) == nil })
 }
 
 func matchesKey(c *x509.Certificate, key crypto.Signer) bool {

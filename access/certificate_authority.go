@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -275,17 +276,11 @@ func Update(path string, change func(*Authority) error) error {
 
 // replaceFile atomically writes a file that only its owner can read.
 func replaceFile(path string, text []byte) error {
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*") // creates the file with mode 0600
+	err := filetree.WriteAtomically(filepath.Dir(path), "."+filepath.Base(path)+"-*", path, func(f *os.File) error {
+		_, err := f.Write(text) // a temporary file has mode 0600
+		return errors.Join(err, f.Sync())
+	})
 	if err != nil {
-		return fmt.Errorf("access: %w", err)
-	}
-	_, err = f.Write(text)
-	err = errors.Join(err, f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		os.Remove(f.Name())
 		return fmt.Errorf("access: %w", err)
 	}
 	return nil

@@ -7,9 +7,10 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // measureSync measures the latency of appending a small block to a file and syncing it. The server
@@ -44,28 +45,25 @@ func measureSync(ctx context.Context, dir string) (Latency, error) {
 func ForkExec(ctx context.Context) (Rate, error) {
 	const long = 2 * time.Second
 	start := time.Now()
-	var (
-		wg     sync.WaitGroup
-		count  atomic.Int64
-		failed atomic.Pointer[error]
-	)
+	var count atomic.Int64
+	g, running := errgroup.WithContext(ctx)
 	for range 2 * runtime.GOMAXPROCS(0) {
-		wg.Go(func() {
-			for time.Since(start) < long && ctx.Err() == nil && failed.Load() == nil {
-				if err := exec.CommandContext(ctx, "/bin/true").Run(); err != nil {
-					failed.Store(&err)
-					return
+		g.Go(func() error {
+			for time.Since(start) < long {
+				if err := exec.CommandContext(running, "/bin/true").Run(); err != nil {
+					return err
 				}
 				count.Add(1)
 			}
+			return nil
 		})
 	}
-	wg.Wait()
+	err := g.Wait()
 	if ctx.Err() != nil {
 		return Rate{}, context.Cause(ctx)
 	}
-	if err := failed.Load(); err != nil {
-		return Rate{}, fmt.Errorf("bench: run /bin/true: %w", *err)
+	if err != nil {
+		return Rate{}, fmt.Errorf("bench: run /bin/true: %w", err)
 	}
 	return Rate{Count: int(count.Load()), Took: time.Since(start)}, nil
 }

@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/sys/gopool"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
-	"golang.org/x/sync/errgroup"
 )
 
 // idleTasks is the maximum number of samples for the idle latency.
@@ -21,28 +20,20 @@ const idleTasks = 300
 // number of tasks in flight.
 func measureLatency(ctx context.Context, c *submit.Client, spec task.Spec, n, atOnce int) (Latency, error) {
 	const warm = 20 // discarded samples that warm up connections and caches
-	took := make([]time.Duration, max(warm, atOnce)+n)
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(atOnce)
-	for i := range took {
-		g.Go(func() error {
-			start := time.Now()
-			h, err := c.Submit(ctx, spec)
-			if err != nil {
-				return err
-			}
-			r, err := h.Wait(ctx)
-			if err != nil {
-				return err
-			}
-			took[i] = time.Since(start)
-			if r.Status != task.StatusDone {
-				return notDone(ctx, h)
-			}
-			return nil
-		})
-	}
-	if err := g.Wait(); err != nil {
+	specs := slices.Repeat([]task.Spec{spec}, max(warm, atOnce)+n)
+	took, err := gopool.Map(ctx, atOnce, specs, func(ctx context.Context, spec task.Spec) (time.Duration, error) {
+		start := time.Now()
+		h, err := c.Submit(ctx, spec)
+		if err != nil {
+			return 0, err
+		}
+		r, err := h.Wait(ctx)
+		if err == nil && r.Status != task.StatusDone {
+			return 0, notDone(ctx, h)
+		}
+		return time.Since(start), err
+	})
+	if err != nil {
 		return Latency{}, err
 	}
 	return newLatency(took[len(took)-n:]), nil
@@ -77,37 +68,26 @@ func wait(ctx context.Context, c *submit.Client, id task.ID) error {
 // That status is always readable, because retention deletes the oldest tasks first. lastStatus
 // returns an error if a task did not succeed.
 func lastStatus(ctx context.Context, c *submit.Client, s *coordinator.Session, handles []*submit.Handle) (time.Time, error) {
-	var mu sync.Mutex // protects last
-	var last time.Time
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(64)
-	for _, h := range handles {
-		g.Go(func() error {
-			data, stat, err := s.Get(ctx, task.StatusPath(h.ID()))
-			if errors.Is(err, coordinator.ErrNoNode) { // rare, because the newest task has already finished
-				if err := wait(ctx, c, h.ID()); err != nil {
-					return err
-				}
-				data, stat, err = s.Get(ctx, task.StatusPath(h.ID()))
+	ends, err := gopool.Map(ctx, 64, handles, func(ctx context.Context, h *submit.Handle) (time.Time, error) {
+		data, stat, err := s.Get(ctx, task.StatusPath(h.ID()))
+		if errors.Is(err, coordinator.ErrNoNode) { // rare, because the newest task has already finished
+			if err := wait(ctx, c, h.ID()); err != nil {
+				return time.Time{}, err
 			}
-			if errors.Is(err, coordinator.ErrNoNode) {
-				return nil // the task finished and was deleted
-			}
-			if err != nil {
-				return fmt.Errorf("bench: read the status of %s: %w", h.ID(), err)
-			}
-			if status := task.ParseStatus(data); status != task.StatusDone {
-				return notDone(ctx, h)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			if stat.Ctime.After(last) {
-				last = stat.Ctime
-			}
-			return nil
-		})
-	}
-	return last, g.Wait()
+			data, stat, err = s.Get(ctx, task.StatusPath(h.ID()))
+		}
+		if errors.Is(err, coordinator.ErrNoNode) {
+			return time.Time{}, nil // the task finished and was deleted
+		}
+		if err != nil {
+			return time.Time{}, fmt.Errorf("bench: read the status of %s: %w", h.ID(), err)
+		}
+		if status := task.ParseStatus(data); status != task.StatusDone {
+			return time.Time{}, notDone(ctx, h)
+		}
+		return stat.Ctime, nil
+	})
+	return slices.MaxFunc(ends, time.Time.Compare), err
 }
 
 // notDone returns an error that explains why a task did not succeed.

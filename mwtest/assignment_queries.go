@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -35,10 +36,8 @@ func AwaitAssignmentAfter(ctx context.Context, s *coordinator.Session, term int3
 		if err != nil || found {
 			return at, err
 		}
-		select {
-		case <-ctx.Done():
-			return time.Time{}, fmt.Errorf("mwtest: await an assignment after term %d: %w", term, context.Cause(ctx))
-		case <-time.After(10 * time.Millisecond):
+		if err := ctxtime.Sleep(ctx, 10*time.Millisecond); err != nil {
+			return time.Time{}, fmt.Errorf("mwtest: await an assignment after term %d: %w", term, err)
 		}
 	}
 }

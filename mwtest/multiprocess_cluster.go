@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 )
 
 // Config configures a [Cluster]. The zero value of a field selects its default.
@@ -196,10 +198,8 @@ func (c *Cluster) awaitMember(ctx context.Context, i int, addr string) error {
 		if len(c.members) > 0 && !c.members[i].Running() {
 			return fmt.Errorf("mwtest: %s exited: see %s", c.members[i].Name, c.members[i].Log)
 		}
-		select {
-		case <-ctx.Done():
+		if ctxtime.Sleep(ctx, 5*time.Millisecond) != nil {
 			return fmt.Errorf("mwtest: await server at %s: %w", addr, err)
-		case <-time.After(5 * time.Millisecond):
 		}
 	}
 }

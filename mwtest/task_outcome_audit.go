@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/sys/gopool"
 	"github.com/mwqueue/mw/task"
-	"golang.org/x/sync/errgroup"
 )
 
 // A Record holds the status and the attempts that ZooKeeper stores for one task.
@@ -91,16 +91,9 @@ func NewAudit(records []Record) Audit {
 
 // ReadRecords reads the record of each task, in the order of ids.
 func ReadRecords(ctx context.Context, s *coordinator.Session, ids []task.ID) ([]Record, error) {
-	records := make([]Record, len(ids))
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(32)
-	for i, id := range ids {
-		g.Go(func() (err error) {
-			records[i], err = readRecord(ctx, s, id)
-			return err
-		})
-	}
-	return records, g.Wait()
+	return gopool.Map(ctx, 32, ids, func(ctx context.Context, id task.ID) (Record, error) {
+		return readRecord(ctx, s, id)
+	})
 }
 
 func readRecord(ctx context.Context, s *coordinator.Session, id task.ID) (Record, error) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/client"
 	"github.com/mwqueue/mw/zkserver/wire"
@@ -223,10 +224,8 @@ func (q Queue) settle(ctx context.Context, ids task.Identities) error {
 		if late > 0 {
 			return nil
 		}
-		select {
-		case <-time.After(time.Until(settled)):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := ctxtime.Sleep(ctx, time.Until(settled)); err != nil {
+			return err
 		}
 	}
 	return nil

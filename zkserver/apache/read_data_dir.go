@@ -133,10 +133,7 @@ func (s *State) readLogs(logs []file, skipped map[int64]error) error {
 		}
 	}
 	f := logReader{replayer: newReplayer(s), last: s.Zxid, unreached: skipped}
-	for i, log := range logs {
-		if i < first {
-			continue
-		}
+	for _, log := range logs[first:] {
 		if err := f.readLog(log.path); err != nil {
 			return errors.Join(unreachedSnapshotError(f.unreached), err)
 		}

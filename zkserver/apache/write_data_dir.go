@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
@@ -57,11 +58,7 @@ func writeFile(name string, fill func(io.Writer) error) error {
 	if err := os.Rename(f.Name(), name); err != nil {
 		return err
 	}
-	d, err := os.Open(filepath.Dir(name))
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return filetree.SyncDir(filepath.Dir(name))
 }
 
 // writeLogHeader writes a log file that consists of only a header. Apache ZooKeeper reads such a

@@ -20,7 +20,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash"
 	"hash/crc32"
 	"io"
 	"slices"
@@ -113,35 +112,23 @@ func (b *Backup) EndSessions() {
 // Read reads a whole backup into memory and verifies it. If the backup is corrupt, the error wraps
 // [ErrInvalid].
 func Read(r io.Reader) (*Backup, error) {
-	in := summingReader{r: r, sum: crc32.New(castagnoli())}
+	sum := crc32.New(castagnoli())
+	in := io.TeeReader(r, sum)
 	var head [headSize]byte
-	if _, err := io.ReadFull(&in, head[:]); err != nil || !bytes.HasPrefix(head[:], []byte(magic[:len(magic)-1])) {
+	if _, err := io.ReadFull(in, head[:]); err != nil || !bytes.HasPrefix(head[:], []byte(magic[:len(magic)-1])) {
 		return nil, fmt.Errorf("%w: the file was not created by mw server backup", ErrInvalid)
 	}
 	if v := head[len(magic)-1]; v != magic[len(magic)-1] {
 		return nil, fmt.Errorf("%w: unsupported format version %d; this program supports version %d", ErrInvalid, v, magic[len(magic)-1])
 	}
-	state, err := snapshot.Read(&in)
+	state, err := snapshot.Read(in)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	sum := in.sum.Sum32()
 	var foot [4]byte
-	if _, err := io.ReadFull(r, foot[:]); err != nil || binary.BigEndian.Uint32(foot[:]) != sum {
+	if _, err := io.ReadFull(r, foot[:]); err != nil || binary.BigEndian.Uint32(foot[:]) != sum.Sum32() {
 		return nil, fmt.Errorf("%w: the checksum at its end is wrong or missing", ErrInvalid)
 	}
 	ms := int64(binary.BigEndian.Uint64(head[len(magic):]))
 	return &Backup{Time: time.UnixMilli(ms), Zxid: state.Zxid, Tree: state.Tree, state: state}, nil
-}
-
-// A summingReader computes a checksum of the bytes read through it.
-type summingReader struct {
-	r   io.Reader
-	sum hash.Hash32
-}
-
-func (s *summingReader) Read(p []byte) (int, error) {
-	n, err := s.r.Read(p)
-	s.sum.Write(p[:n])
-	return n, err
 }

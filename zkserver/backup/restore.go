@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 	"github.com/mwqueue/mw/zkserver/session"
 	"github.com/mwqueue/mw/zkserver/snapshot"
@@ -70,7 +71,7 @@ func createDir(dir string, ms int64, state snapshot.State) error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("zkserver: %w", err), os.RemoveAll(part))
 	}
-	return syncDir(parent)
+	return filetree.SyncDir(parent)
 }
 
 // checkEmpty reports whether dir exists. It returns an error if dir exists and is not empty.
@@ -128,23 +129,14 @@ func moveInto(dir, part string) (err error) {
 			}
 		}
 	}
-	if err := syncDir(dir); err != nil {
+	if err := filetree.SyncDir(dir); err != nil {
 		return err
 	}
 	if err := move(identityName); err != nil {
 		return err
 	}
-	if err := syncDir(dir); err != nil {
+	if err := filetree.SyncDir(dir); err != nil {
 		return err
 	}
 	return os.Remove(part)
-}
-
-// syncDir makes a directory's entries durable.
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return fmt.Errorf("zkserver: %w", err)
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

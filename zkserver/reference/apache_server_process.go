@@ -244,14 +244,8 @@ func (s *Server) nettyFlag() string {
 // before it serves.
 func (s *Server) await() {
 	s.t.Helper()
-	for deadline := time.Now().Add(startTimeout); ; {
-		if s.Mode() != "" {
-			return
-		}
-		if time.Now().After(deadline) {
-			s.t.Fatalf("reference: no server at %s after %v\n%s", s.addr, startTimeout, s.Log())
-		}
-		time.Sleep(50 * time.Millisecond)
+	if !s.Serves() {
+		s.t.Fatalf("reference: the server at %s has exited\n%s", s.addr, s.Log())
 	}
 }
 

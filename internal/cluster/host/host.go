@@ -29,6 +29,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/cluster/enroll"
+	"github.com/mwqueue/mw/internal/sys/filetree"
 )
 
 // These are the files in a host's directory.
@@ -154,21 +155,11 @@ func (h *Host) writeJSON(name string, value any) error {
 
 // WriteFile replaces a file atomically and durably.
 func WriteFile(path string, data []byte, mode fs.FileMode) error {
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	f, err := os.CreateTemp(dir.Name(), "."+filepath.Base(path)+"-*")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name())
-	_, err = f.Write(data)
-	if err := errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	err = os.Rename(f.Name(), path)
-	_ = dir.Sync() // Some file systems cannot sync a directory.
+	dir := filepath.Dir(path)
+	err := filetree.WriteAtomically(dir, "."+filepath.Base(path)+"-*", path, func(f *os.File) error {
+		_, err := f.Write(data)
+		return errors.Join(err, f.Chmod(mode), f.Sync())
+	})
+	_ = filetree.SyncDir(dir) // Some file systems cannot sync a directory.
 	return err
 }
