@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/mwqueue/mw/zkserver/wire"
 )
@@ -24,16 +23,14 @@ func getACL(ctx context.Context, inv *invocation) error {
 	for _, a := range acl {
 		io.WriteString(inv.out, formatACL(a))
 	}
-	if inv.has("s") {
-		inv.printStat(s)
-	}
+	inv.printStatIfRequested(s)
 	return nil
 }
 
 func setACL(ctx context.Context, inv *invocation) error {
 	path := inv.args[1]
 	acl := parseACL(inv.args[2], inv.err)
-	v, err := inv.version()
+	v, err := inv.intOption("v", anyVersion)
 	if err != nil {
 		return err
 	}
@@ -61,8 +58,8 @@ func setACL(ctx context.Context, inv *invocation) error {
 		})
 	}
 	s, err := one(path)
-	if err == nil && inv.has("s") {
-		inv.printStat(s)
+	if err == nil {
+		inv.printStatIfRequested(s)
 	}
 	return err
 }
@@ -115,12 +112,9 @@ func parseACL(text string, warn io.Writer) []wire.ACL {
 
 func parsePerms(text string, warn io.Writer) (perms int32) {
 next:
-	for len(text) > 0 {
-		r, size := utf8.DecodeRuneInString(text)
-		letter := text[:size]
-		text = text[size:]
+	for letter := range strings.SplitSeq(text, "") {
 		for _, p := range permLetters {
-			if r == rune(p.letter) {
+			if letter == string(p.letter) {
 				perms |= p.perm
 				continue next
 			}

@@ -26,9 +26,7 @@ func showConfig(ctx context.Context, inv *invocation) error {
 	} else {
 		io.WriteString(inv.out, formatData(r.Data))
 	}
-	if inv.has("s") {
-		inv.printStat(r.Stat)
-	}
+	inv.printStatIfRequested(r.Stat)
 	return nil
 }
 
@@ -67,9 +65,7 @@ func reconfig(ctx context.Context, inv *invocation) error {
 		return toKeeperError(err, "")
 	}
 	fmt.Fprintf(inv.out, "Committed new configuration:\n%s", formatData(data))
-	if inv.has("s") {
-		inv.printStat(s)
-	}
+	inv.printStatIfRequested(s)
 	return nil
 }
 

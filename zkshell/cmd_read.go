@@ -24,9 +24,7 @@ func list(ctx context.Context, inv *invocation) error {
 	}
 	slices.Sort(names)
 	io.WriteString(inv.out, formatList(names))
-	if inv.has("s") {
-		inv.printStat(s)
-	}
+	inv.printStatIfRequested(s)
 	return nil
 }
 
@@ -74,9 +72,7 @@ func get(ctx context.Context, inv *invocation) error {
 		return err
 	}
 	io.WriteString(inv.out, formatData(data))
-	if inv.has("s") {
-		inv.printStat(s)
-	}
+	inv.printStatIfRequested(s)
 	return nil
 }
 
@@ -85,7 +81,7 @@ func stat(ctx context.Context, inv *invocation) error {
 	if err != nil {
 		return err
 	}
-	inv.printStat(s)
+	io.WriteString(inv.out, formatStat(s, inv.cfg.Location))
 	return nil
 }
 

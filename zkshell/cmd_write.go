@@ -109,35 +109,37 @@ func (inv *invocation) create(ctx context.Context, m createMode, path string, da
 }
 
 func set(ctx context.Context, inv *invocation) error {
-	v, err := inv.version()
+	v, err := inv.intOption("v", anyVersion)
 	if err != nil {
 		return err
 	}
 	s, err := inv.set(ctx, inv.args[1], []byte(inv.args[2]), v)
-	if err == nil && inv.has("s") {
-		inv.printStat(s)
+	if err == nil {
+		inv.printStatIfRequested(s)
 	}
 	return err
 }
 
 func deleteOne(ctx context.Context, inv *invocation) error {
-	v, err := inv.version()
+	v, err := inv.intOption("v", anyVersion)
 	if err != nil {
 		return err
 	}
 	return inv.delete(ctx, inv.args[1], v)
 }
 
-// version returns the value of the -v option. The default, -1, matches any version.
-func (inv *invocation) version() (int32, error) {
-	if !inv.has("v") {
-		return -1, nil
+// anyVersion is the default of the option -v. It matches any version.
+const anyVersion = -1
+
+func (inv *invocation) intOption(name string, byDefault int32) (int32, error) {
+	if !inv.has(name) {
+		return byDefault, nil
 	}
-	v, err := strconv.ParseInt(inv.values["v"], 10, 32)
+	n, err := strconv.ParseInt(inv.values[name], 10, 32)
 	if err != nil {
-		return 0, failf("-v argument must be an int value")
+		return 0, failf("-%s argument must be an int value", name)
 	}
-	return int32(v), nil
+	return int32(n), nil
 }
 
 // defaultBatch is the default number of znodes that deleteall deletes per multi.
@@ -146,13 +148,9 @@ const defaultBatch = 1000
 // deleteAll deletes a subtree bottom-up, in batches. It is not atomic: a concurrent create makes a
 // batch fail, and earlier batches stay deleted.
 func deleteAll(ctx context.Context, inv *invocation) error {
-	batch := defaultBatch
-	if inv.has("b") {
-		n, err := strconv.ParseInt(inv.values["b"], 10, 32)
-		if err != nil {
-			return failf("-b argument must be an int value")
-		}
-		batch = int(n)
+	batch, err := inv.intOption("b", defaultBatch)
+	if err != nil {
+		return err
 	}
 	tree := []string{inv.args[1]}
 	for i := 0; i < len(tree); i++ { // breadth-first: the loop appends to the slice that it iterates over
@@ -167,7 +165,7 @@ func deleteAll(ctx context.Context, inv *invocation) error {
 	var ops []wire.MultiOp
 	for i := len(tree) - 1; i >= 0; i-- {
 		ops = append(ops, wire.MultiOp{Op: wire.OpDelete, Request: &wire.DeleteRequest{Path: tree[i], Version: -1}})
-		if len(ops) != batch && i > 0 {
+		if len(ops) != int(batch) && i > 0 {
 			continue
 		}
 		err := inv.request(ctx, inv.args[1], func(ctx context.Context) error {

@@ -138,7 +138,9 @@ func (inv *invocation) createOpen(ctx context.Context, path string, data []byte)
 	})
 }
 
-// printStat prints s in zkCli's format.
-func (inv *invocation) printStat(s wire.Stat) {
-	io.WriteString(inv.out, formatStat(s, inv.cfg.Location))
+// printStatIfRequested prints s in zkCli's format if the command has the option -s.
+func (inv *invocation) printStatIfRequested(s wire.Stat) {
+	if inv.has("s") {
+		io.WriteString(inv.out, formatStat(s, inv.cfg.Location))
+	}
 }

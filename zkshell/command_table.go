@@ -2,6 +2,7 @@ package zkshell
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -79,10 +80,7 @@ func findCommand(name string) (command, bool) {
 
 // commandNames returns the sorted names of all commands, including built-in commands.
 func commandNames() []string {
-	all := []string{"help"}
-	for name := range builtinUsage {
-		all = append(all, name)
-	}
+	all := slices.AppendSeq([]string{"help"}, maps.Keys(builtinUsage))
 	for _, c := range commands {
 		all = append(all, c.name)
 	}
@@ -99,9 +97,7 @@ func Usage() string {
 	for name, usage := range builtinUsage {
 		lines = append(lines, "\t"+name+" "+usage+"\n")
 	}
-	slices.SortFunc(lines, func(a, b string) int {
-		return strings.Compare(strings.Fields(a)[0], strings.Fields(b)[0])
-	})
+	slices.Sort(lines)
 	return "ZooKeeper -server host:port -client-configuration properties-file cmd args\n" + strings.Join(lines, "")
 }
 
