@@ -26,10 +26,7 @@ var asynqKind = kind{
 		t.version = moduleVersion("github.com/hibiken/asynq") + " on Redis " + redis
 		host, port, _ := net.SplitHostPort(address)
 		cmd := t.command(t.found["redis-server"], "--bind", host, "--port", port, "--dir", t.dir, "--appendonly", "yes", "--appendfsync", "always", "--save", "")
-		if err := t.start("server", cmd); err != nil {
-			return nil, err
-		}
-		if err := t.reachable(ctx, address); err != nil {
+		if err := t.startServer(ctx, "server", address, cmd); err != nil {
 			return nil, err
 		}
 		if err := t.startWorker(address); err != nil {

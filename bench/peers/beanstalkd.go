@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/beanstalkd/go-beanstalk"
-	"golang.org/x/sync/errgroup"
 )
 
 // beanstalkdKind configures beanstalkd, which needs -b to write a log and -f 0 to sync every write.
@@ -23,10 +22,8 @@ var beanstalkdKind = kind{
 			return nil, err
 		}
 		host, port, _ := net.SplitHostPort(address)
-		if err := t.start("server", t.command(t.found["beanstalkd"], "-l", host, "-p", port, "-b", t.dir, "-f", "0")); err != nil {
-			return nil, err
-		}
-		if err := t.reachable(ctx, address); err != nil {
+		cmd := t.command(t.found["beanstalkd"], "-l", host, "-p", port, "-b", t.dir, "-f", "0")
+		if err := t.startServer(ctx, "server", address, cmd); err != nil {
 			return nil, err
 		}
 		if err := t.startWorker(address); err != nil {
@@ -42,27 +39,23 @@ var beanstalkdKind = kind{
 		}
 		return q, nil
 	},
-	work: func(_ context.Context, address string, done func()) error {
-		var g errgroup.Group
-		for range slots {
-			g.Go(func() error {
-				c, err := beanstalk.Dial("tcp", address)
+	work: func(ctx context.Context, address string, done func()) error {
+		return concurrently(ctx, slots, func(context.Context) error {
+			c, err := beanstalk.Dial("tcp", address)
+			if err != nil {
+				return err
+			}
+			for {
+				id, _, err := c.Reserve(time.Hour)
 				if err != nil {
 					return err
 				}
-				for {
-					id, _, err := c.Reserve(time.Hour)
-					if err != nil {
-						return err
-					}
-					if err := c.Delete(id); err != nil {
-						return err
-					}
-					done()
+				if err := c.Delete(id); err != nil {
+					return err
 				}
-			})
-		}
-		return g.Wait()
+				done()
+			}
+		})
 	},
 }
 

@@ -67,10 +67,7 @@ func (t *trial) startNode(ctx context.Context, script string, args ...string) (s
 	_, port, _ := net.SplitHostPort(address)
 	cmd := t.command(t.found["node"], append([]string{script, port}, args...)...)
 	cmd.Env = []string{"NODE_ENV=production", "RESTATE_LOGGING=WARN"} // By default, Restate's SDK logs every call.
-	if err := t.start("worker", cmd); err != nil {
-		return "", err
-	}
-	return "http://" + address, t.reachable(ctx, address)
+	return "http://" + address, t.startServer(ctx, "worker", address, cmd)
 }
 
 // keepAlive keeps a connection open for each caller.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -148,11 +149,7 @@ func (c *mwClient) submit(ctx context.Context, n int) error {
 			return err
 		}
 	} else {
-		specs := make([]task.Spec, n)
-		for i := range specs {
-			specs[i] = c.spec
-		}
-		handles, err := c.client.SubmitMany(ctx, specs)
+		handles, err := c.client.SubmitMany(ctx, slices.Repeat([]task.Spec{c.spec}, n))
 		if err != nil {
 			return err
 		}

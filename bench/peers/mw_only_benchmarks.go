@@ -2,10 +2,8 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"slices"
 	"time"
@@ -167,13 +165,6 @@ func measureSets(ctx context.Context, cfg config) ([]setRate, error) {
 	if cfg.dir != "" {
 		args = append(args, "--data", cfg.dir)
 	}
-	cmd := exec.CommandContext(ctx, cfg.mw, args...)
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // lets the command stop its servers
-	cmd.Stderr = os.Stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return nil, fmt.Errorf("mw bench server: %w", err)
-	}
 	var r struct {
 		Rows []struct {
 			Shape     string    `json:"shape"`
@@ -181,7 +172,7 @@ func measureSets(ctx context.Context, cfg config) ([]setRate, error) {
 			Stolen    []float64 `json:"stolen_percent"`
 		} `json:"rows"`
 	}
-	if err := json.Unmarshal(out, &r); err != nil {
+	if err := runBenchmark(exec.CommandContext(ctx, cfg.mw, args...), &r); err != nil {
 		return nil, fmt.Errorf("mw bench server: %w", err)
 	}
 	var rates []setRate

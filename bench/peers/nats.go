@@ -10,7 +10,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-	"golang.org/x/sync/errgroup"
 )
 
 // These kinds run NATS JetStream on one server, and on three servers with three replicas.
@@ -69,10 +68,8 @@ func startNATS(ctx context.Context, t *trial, n int) (map[string]string, error) 
 		if err := os.WriteFile(file, text, 0o600); err != nil {
 			return nil, err
 		}
-		if err := t.start(name, t.command(t.found["nats-server"], "--config", file)); err != nil {
-			return nil, err
-		}
-		if err := t.reachable(ctx, address); err != nil {
+		cmd := t.command(t.found["nats-server"], "--config", file)
+		if err := t.startServer(ctx, name, address, cmd); err != nil {
 			return nil, err
 		}
 		addresses[name] = address
@@ -141,22 +138,18 @@ func natsWork(ctx context.Context, address string, done func()) error {
 	if err != nil {
 		return err
 	}
-	g, ctx := errgroup.WithContext(ctx)
-	for range slots {
-		g.Go(func() error {
-			for {
-				m, err := messages.Next()
-				if err != nil {
-					return err
-				}
-				if err := m.DoubleAck(ctx); err != nil {
-					return err
-				}
-				done()
+	return concurrently(ctx, slots, func(ctx context.Context) error {
+		for {
+			m, err := messages.Next()
+			if err != nil {
+				return err
 			}
-		})
-	}
-	return g.Wait()
+			if err := m.DoubleAck(ctx); err != nil {
+				return err
+			}
+			done()
+		}
+	})
 }
 
 func dialNATS(address string) (*nats.Conn, jetstream.JetStream, error) {

@@ -21,20 +21,25 @@ func measureCommit(ctx context.Context, cfg config, k kind) (values, string, err
 	cmd := exec.CommandContext(ctx, filepath.Join(bin, "peers"), "-json", "-queues", strings.TrimSuffix(k.name, "@"+k.commit), "-figures", strings.Join(k.wanted(cfg), ","), "-rounds", "1",
 		"-tries", fmt.Sprint(cfg.tries), "-tasks", fmt.Sprint(cfg.tasks), "-waiting", fmt.Sprint(cfg.waiting),
 		"-window", cfg.window.String(), "-mw", filepath.Join(bin, "mw"), "-programs", cfg.programs, "-dir", cfg.dir)
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // lets the command stop its processes
-	cmd.Stderr = os.Stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return nil, "", err
-	}
 	var r report
-	if err := json.Unmarshal(out, &r); err != nil {
+	if err := runBenchmark(cmd, &r); err != nil {
 		return nil, "", err
 	}
 	if m := r.Queues[0]; m.Failed != "" {
 		return nil, "", errors.New(m.Failed)
 	}
 	return r.Queues[0].Values, k.commit, nil
+}
+
+// runBenchmark runs another benchmark program, and decodes its JSON output.
+func runBenchmark(cmd *exec.Cmd, result any) error {
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // lets the command stop its processes
+	cmd.Stderr = os.Stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(out, result)
 }
 
 // buildCommit builds mw and this program against a commit and returns the directory of the

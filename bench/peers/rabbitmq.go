@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	amqp "github.com/rabbitmq/amqp091-go"
-	"golang.org/x/sync/errgroup"
 )
 
 // These kinds run RabbitMQ with a quorum queue, on one node and on three nodes. A quorum queue
@@ -57,30 +56,26 @@ func rabbitmqWork(ctx context.Context, address string, done func()) error {
 	if err != nil {
 		return err
 	}
-	var g errgroup.Group
-	for range slots {
-		g.Go(func() error {
-			c, err := nc.Channel()
-			if err != nil {
+	return concurrently(ctx, slots, func(context.Context) error {
+		c, err := nc.Channel()
+		if err != nil {
+			return err
+		}
+		if err := c.Qos(10, 0, false); err != nil {
+			return err
+		}
+		messages, err := c.Consume("tasks", "", false, false, false, false, nil)
+		if err != nil {
+			return err
+		}
+		for m := range messages {
+			if err := m.Ack(false); err != nil {
 				return err
 			}
-			if err := c.Qos(10, 0, false); err != nil {
-				return err
-			}
-			messages, err := c.Consume("tasks", "", false, false, false, false, nil)
-			if err != nil {
-				return err
-			}
-			for m := range messages {
-				if err := m.Ack(false); err != nil {
-					return err
-				}
-				done()
-			}
-			return nil
-		})
-	}
-	return g.Wait()
+			done()
+		}
+		return nil
+	})
 }
 
 // A rabbitmqCluster is one or more RabbitMQ nodes with their own epmd. Without that epmd, a node
@@ -103,10 +98,8 @@ func (c *rabbitmqCluster) start(ctx context.Context) (address string, err error)
 	}
 	epmd, clients, members := free[0], free[1:1+c.nodes], free[1+c.nodes:]
 	c.epmdPort = portOf(epmd)
-	if err := t.start("epmd", t.command(t.found["epmd"], "-port", c.epmdPort, "-address", "127.0.0.1")); err != nil {
-		return "", err
-	}
-	if err := t.reachable(ctx, epmd); err != nil {
+	cmd := t.command(t.found["epmd"], "-port", c.epmdPort, "-address", "127.0.0.1")
+	if err := t.startServer(ctx, "epmd", epmd, cmd); err != nil {
 		return "", err
 	}
 	if err := os.WriteFile(filepath.Join(t.dir, ".erlang.cookie"), []byte(rand.Text()), 0o400); err != nil {
@@ -127,10 +120,7 @@ func (c *rabbitmqCluster) start(ctx context.Context) (address string, err error)
 		node.Env = append(node.Env, "RABBITMQ_NODENAME="+rabbitmqNode(i), "RABBITMQ_NODE_IP_ADDRESS=127.0.0.1",
 			"RABBITMQ_NODE_PORT="+portOf(clients[i]), "RABBITMQ_DIST_PORT="+portOf(members[i]),
 			"RABBITMQ_PID_FILE="+filepath.Join(t.dir, name+".pid"), "RABBITMQ_CONFIG_FILE="+file)
-		if err := t.start(name, node); err != nil {
-			return "", err
-		}
-		if err := t.reachable(ctx, clients[i]); err != nil {
+		if err := t.startServer(ctx, name, clients[i], node); err != nil {
 			return "", err
 		}
 	}

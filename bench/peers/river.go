@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -106,10 +107,7 @@ func startPostgres(ctx context.Context, t *trial, libraryVersion string) (addres
 	host, port, _ := net.SplitHostPort(address)
 	server := t.command(t.found["postgres"], "-D", data, "-h", host, "-p", port, "-k", "", "-c", "shared_buffers=1GB", "-c", "max_wal_size=4GB")
 	server.SysProcAttr = create.SysProcAttr
-	if err := t.start("server", server); err != nil {
-		return "", err
-	}
-	return address, t.reachable(ctx, address)
+	return address, t.startServer(ctx, "server", address, server)
 }
 
 // notAsRoot makes cmd run as an unprivileged user if this process is root, because PostgreSQL
@@ -132,16 +130,11 @@ func dialPostgres(ctx context.Context, address string) (*pgxpool.Pool, error) {
 	if err != nil {
 		return nil, err
 	}
-	for {
-		err := pool.Ping(ctx)
-		if err == nil {
-			return pool, nil
-		}
-		if sleep(ctx, 50*time.Millisecond) != nil {
-			pool.Close()
-			return nil, err
-		}
+	if err := retry(ctx, pool.Ping); err != nil {
+		pool.Close()
+		return nil, err
 	}
+	return pool, nil
 }
 
 // The nothing type is the no-op job for River.
@@ -161,11 +154,7 @@ func (q *riverClient) submit(ctx context.Context, n int) (err error) {
 		_, err = q.client.Insert(ctx, nothing{}, nil)
 		return err
 	}
-	many := make([]river.InsertManyParams, n)
-	for i := range many {
-		many[i].Args = nothing{}
-	}
-	_, err = q.client.InsertManyFast(ctx, many)
+	_, err = q.client.InsertManyFast(ctx, slices.Repeat([]river.InsertManyParams{{Args: nothing{}}}, n))
 	return err
 }
 

@@ -33,24 +33,30 @@ func warm(ctx context.Context, q queue) error {
 func throughput(ctx context.Context, q queue, n, batch int) (float64, error) {
 	start := time.Now()
 	var begun atomic.Int64
-	g, submitting := errgroup.WithContext(ctx)
-	for range submitters {
-		g.Go(func() error {
-			for begun.Add(int64(batch)) <= int64(n) {
-				if err := q.submit(submitting, batch); err != nil {
-					return err
-				}
+	err := concurrently(ctx, submitters, func(ctx context.Context) error {
+		for begun.Add(int64(batch)) <= int64(n) {
+			if err := q.submit(ctx, batch); err != nil {
+				return err
 			}
-			return nil
-		})
-	}
-	if err := g.Wait(); err != nil {
+		}
+		return nil
+	})
+	if err != nil {
 		return 0, err
 	}
 	if err := q.finish(ctx); err != nil {
 		return 0, err
 	}
 	return float64(n/batch*batch) / time.Since(start).Seconds(), nil
+}
+
+// concurrently calls f on n goroutines, and returns the first error.
+func concurrently(ctx context.Context, n int, f func(context.Context) error) error {
+	g, ctx := errgroup.WithContext(ctx)
+	for range n {
+		g.Go(func() error { return f(ctx) })
+	}
+	return g.Wait()
 }
 
 // latency runs up to n tasks, one at a time and for at most four seconds, and returns the p50 and

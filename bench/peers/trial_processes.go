@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -97,17 +99,30 @@ func (t *trial) start(name string, cmd *exec.Cmd) error {
 
 // startWorker runs this program as the queue's worker, which counts completed tasks.
 func (t *trial) startWorker(address string) error {
-	cmd := t.self("worker", t.kind.name, address)
-	ask, err := cmd.StdinPipe()
+	ask, answers, err := t.startPiped("worker", t.self("worker", t.kind.name, address))
+	t.tasks = &completionWaiter{ask: ask, answers: answers}
+	return err
+}
+
+// startPiped is like [trial.start], but returns the process's stdin and stdout.
+func (t *trial) startPiped(name string, cmd *exec.Cmd) (io.Writer, *bufio.Reader, error) {
+	stdin, err := cmd.StdinPipe()
 	if err != nil {
+		return nil, nil, err
+	}
+	stdout, err := cmd.StdoutPipe()
+	if err != nil {
+		return nil, nil, err
+	}
+	return stdin, bufio.NewReader(stdout), t.start(name, cmd)
+}
+
+// startServer is like [trial.start], but waits until the process accepts connections at the address.
+func (t *trial) startServer(ctx context.Context, name, address string, cmd *exec.Cmd) error {
+	if err := t.start(name, cmd); err != nil {
 		return err
 	}
-	answers, err := cmd.StdoutPipe()
-	if err != nil {
-		return err
-	}
-	t.tasks = &completionWaiter{ask: ask, answers: bufio.NewReader(answers)}
-	return t.start("worker", cmd)
+	return t.reachable(ctx, address)
 }
 
 // self returns a command that runs this program with args.
@@ -125,10 +140,7 @@ func (t *trial) reachable(ctx context.Context, address string) error {
 		if err == nil {
 			return nc.Close()
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(10 * time.Millisecond):
-		}
+		_ = sleep(ctx, 10*time.Millisecond)
 	}
 	return fmt.Errorf("%s does not answer at %s: %w", t.kind.name, address, context.Cause(ctx))
 }
@@ -144,21 +156,13 @@ func (t *trial) pids() []int {
 
 // end stops the processes in reverse start order and removes the directory.
 func (t *trial) end() error {
-	for len(t.processes) > 0 {
-		t.stopLast()
+	for _, p := range slices.Backward(t.processes) {
+		_ = p.cmd.Process.Signal(syscall.SIGTERM)
+		kill := time.AfterFunc(20*time.Second, func() { _ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL) })
+		_ = p.cmd.Wait()
+		kill.Stop()
 	}
 	return os.RemoveAll(t.dir)
-}
-
-// stopLast stops the most recently started process.
-func (t *trial) stopLast() {
-	last := len(t.processes) - 1
-	cmd := t.processes[last].cmd
-	t.processes = t.processes[:last]
-	_ = cmd.Process.Signal(syscall.SIGTERM)
-	kill := time.AfterFunc(20*time.Second, func() { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) })
-	defer kill.Stop()
-	_ = cmd.Wait()
 }
 
 // explain appends the tail of each process's log to err.

@@ -124,21 +124,13 @@ func withLines(cmd *exec.Cmd, prefix string, n int) *exec.Cmd {
 }
 
 func measureParallel(ctx context.Context, t *trial, v values) (err error) {
-	if t.version, err = t.versionOfParallel(); err != nil {
+	// The version is a date without dots, which versionOf would not find.
+	if t.version, err = runToEnd(ctx, t.command(t.found["parallel"], "--minversion", "1")); err != nil {
 		return err
 	}
 	return measureBatches(ctx, t, t.cfg.commands, nil, func(dir string, n int) *exec.Cmd {
 		return withLines(t.command(t.found["parallel"], "--jobs", strconv.Itoa(commandSlots), "touch"), dir+"/", n)
 	}, v)
-}
-
-// versionOfParallel returns GNU parallel's version, which is a date without dots.
-func (t *trial) versionOfParallel() (string, error) {
-	out, err := t.command(t.found["parallel"], "--minversion", "1").Output()
-	if err != nil {
-		return "", fmt.Errorf("the version of parallel: %w", err)
-	}
-	return strings.TrimSpace(string(out)), nil
 }
 
 func measureSlurm(ctx context.Context, t *trial, v values) error {

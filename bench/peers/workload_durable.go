@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 )
 
 // A durableLoad calls a three-step function from config.callers callers for a period. It waits for the
@@ -62,23 +60,19 @@ func closedLoop(callers int, addThree func(context.Context, int) (int, error)) d
 	return func(ctx context.Context, period time.Duration) (int, error) {
 		end := time.Now().Add(period)
 		var calls atomic.Int64
-		g, ctx := errgroup.WithContext(ctx)
-		for range callers {
-			g.Go(func() error {
-				for time.Now().Before(end) {
-					n := int(calls.Add(1))
-					result, err := addThree(ctx, n)
-					if err != nil {
-						return err
-					}
-					if result != n+3 {
-						return fmt.Errorf("addThree(%d) returned %d", n, result)
-					}
+		err := concurrently(ctx, callers, func(ctx context.Context) error {
+			for time.Now().Before(end) {
+				n := int(calls.Add(1))
+				result, err := addThree(ctx, n)
+				if err != nil {
+					return err
 				}
-				return nil
-			})
-		}
-		err := g.Wait()
+				if result != n+3 {
+					return fmt.Errorf("addThree(%d) returned %d", n, result)
+				}
+			}
+			return nil
+		})
 		return int(calls.Load()), err
 	}
 }

@@ -118,18 +118,11 @@ func measureUtilization(ctx context.Context, t *trial, workers int, took time.Du
 func startSleepers(ctx context.Context, t *trial, workers int) (io.Writer, *bufio.Reader, error) {
 	cmd := t.self("sleepers", t.servers, strconv.Itoa(workers), strconv.Itoa(t.cfg.workerSlots))
 	cmd.Env = append(cmd.Env, "TMPDIR="+t.dir) // The workers exit without removing their sockets.
-	ask, err := cmd.StdinPipe()
+	ask, answers, err := t.startPiped("workers", cmd)
 	if err != nil {
 		return nil, nil, err
 	}
-	answers, err := cmd.StdoutPipe()
-	if err != nil {
-		return nil, nil, err
-	}
-	if err := t.start("workers", cmd); err != nil {
-		return nil, nil, err
-	}
-	return ask, bufio.NewReader(answers), t.awaitWorkers(ctx, workers)
+	return ask, answers, t.awaitWorkers(ctx, workers)
 }
 
 // A feeder submits tasks as fast as the workers start them.
