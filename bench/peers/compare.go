@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -185,45 +184,25 @@ var taskFigures = map[string]func(context.Context, *trial, queue, values) error{
 }
 
 // measureSingle measures the rate of single submits, and the CPU time per task of each role.
-func measureSingle(ctx context.Context, t *trial, q queue, v values) error {
-	before, err := cpuTimeByRole(t)
-	if err != nil {
-		return err
-	}
+func measureSingle(ctx context.Context, t *trial, q queue, v values) (err error) {
+	readCPU := t.startCPUMeter()
 	if v["single"], err = throughput(ctx, q, t.cfg.tasks, 1); err != nil {
 		return err
 	}
-	after, err := cpuTimeByRole(t)
+	used, err := readCPU()
 	if err != nil {
 		return err
 	}
-	for role := range after {
-		perTask := (after[role] - before[role]).Seconds() * 1e6 / float64(t.cfg.tasks)
-		v["processor_"+role] = perTask
+	for role, seconds := range used {
+		if role != "master" && role != "worker" && role != "client" {
+			role = "servers"
+		}
+		perTask := seconds * 1e6 / float64(t.cfg.tasks)
+		v["processor_"+role] += perTask
 		v["processor"] += perTask
 	}
 	v["cores"] = v["processor"] * v["single"] / 1e6
 	return nil
-}
-
-// cpuTimeByRole returns the CPU time of a trial's servers, master, worker and client.
-func cpuTimeByRole(t *trial) (map[string]time.Duration, error) {
-	pids := map[string][]int{"client": {os.Getpid()}}
-	for _, p := range t.processes {
-		role := "servers"
-		if p.name == "master" || p.name == "worker" {
-			role = p.name
-		}
-		pids[role] = append(pids[role], p.cmd.Process.Pid)
-	}
-	times := make(map[string]time.Duration)
-	for role := range pids {
-		var err error
-		if times[role], err = cpuTime(pids[role]...); err != nil {
-			return nil, err
-		}
-	}
-	return times, nil
 }
 
 // quietTries limits how often a metric is measured in search of a result with little CPU steal. The
@@ -248,15 +227,20 @@ func idleCPU(ctx context.Context, t *trial) (float64, error) {
 	if err := sleep(ctx, settle); err != nil {
 		return 0, err
 	}
+	return cpuPercent(ctx, t, long)
+}
+
+// cpuPercent returns the CPU use of a trial's child processes during the next period, in percent of a core.
+func cpuPercent(ctx context.Context, t *trial, period time.Duration) (float64, error) {
 	before, err := cpuTime(t.pids()...)
 	if err != nil {
 		return 0, err
 	}
-	if err := sleep(ctx, long); err != nil {
+	if err := sleep(ctx, period); err != nil {
 		return 0, err
 	}
 	after, err := cpuTime(t.pids()...)
-	return 100 * (after - before).Seconds() / long.Seconds(), err
+	return 100 * (after - before).Seconds() / period.Seconds(), err
 }
 
 func sleep(ctx context.Context, d time.Duration) error {

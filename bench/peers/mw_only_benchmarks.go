@@ -77,19 +77,11 @@ func relativeRate(ctx context.Context, q, other queue, n int) (float64, error) {
 // CPU use at rest, in percent of a core. For a three-member ensemble, that use is at least 4%.
 func settle(ctx context.Context, t *trial, idle float64) error {
 	const kept, step = 6 * time.Second, 500 * time.Millisecond
-	little := time.Duration((5 + idle) / 100 * float64(step))
 	if err := sleep(ctx, kept); err != nil {
 		return err
 	}
 	for {
-		before, err := cpuTime(t.pids()...)
-		if err != nil {
-			return err
-		}
-		if err := sleep(ctx, step); err != nil {
-			return err
-		}
-		if after, err := cpuTime(t.pids()...); err != nil || after-before < little {
+		if used, err := cpuPercent(ctx, t, step); err != nil || used < idle+5 {
 			return err
 		}
 	}

@@ -28,10 +28,7 @@ func measureSustained(ctx context.Context, t *trial, q queue, v values) error {
 			return err
 		}
 	}
-	before, err := cpuTimeByRole(t)
-	if err != nil {
-		return err
-	}
+	readCPU := t.startCPUMeter()
 	start, tasks := time.Now(), 0.0
 	for ; time.Since(start) < t.cfg.window; tasks += float64(t.cfg.tasks) {
 		if _, err := throughput(ctx, q, t.cfg.tasks, 1); err != nil {
@@ -40,9 +37,9 @@ func measureSustained(ctx context.Context, t *trial, q queue, v values) error {
 	}
 	v["sustained"] = tasks / time.Since(start).Seconds()
 	v["sustained_ratio"] = v["sustained"] / fresh
-	after, err := cpuTimeByRole(t)
-	for role := range after {
-		v["sustained_processor"] += (after[role] - before[role]).Seconds() * 1e6 / tasks
+	used, err := readCPU()
+	for _, seconds := range used {
+		v["sustained_processor"] += seconds * 1e6 / tasks
 	}
 	if err != nil || !isMW {
 		return err

@@ -113,6 +113,19 @@ func (t *trial) cpuByProcess() (map[string]time.Duration, error) {
 	return used, err
 }
 
+// startCPUMeter returns a function that reports the CPU seconds that each process has used since this call.
+func (t *trial) startCPUMeter() func() (values, error) {
+	before, startErr := t.cpuByProcess()
+	return func() (values, error) {
+		after, err := t.cpuByProcess()
+		used := make(values)
+		for name := range after {
+			used[name] = (after[name] - before[name]).Seconds()
+		}
+		return used, errors.Join(startErr, err)
+	}
+}
+
 // runToEnd runs a command, and returns its stdout. It kills the command if ctx ends.
 func runToEnd(ctx context.Context, cmd *exec.Cmd) (string, error) {
 	var stdout, stderr strings.Builder

@@ -36,19 +36,16 @@ func (load durableLoad) measure(ctx context.Context, t *trial, v values) error {
 	if _, err := load(ctx, t.cfg.window); err != nil {
 		return fmt.Errorf("warm up: %w", err)
 	}
-	before, err := t.cpuByProcess()
-	if err != nil {
-		return err
-	}
+	readCPU := t.startCPUMeter()
 	start := time.Now()
 	calls, err := load(ctx, t.cfg.window)
 	if err != nil {
 		return err
 	}
 	v["rate"] = float64(calls) / time.Since(start).Seconds()
-	after, err := t.cpuByProcess()
-	for name := range after {
-		v["processor_"+name] = (after[name] - before[name]).Seconds() * 1e6 / float64(calls)
+	used, err := readCPU()
+	for name, seconds := range used {
+		v["processor_"+name] = seconds * 1e6 / float64(calls)
 		v["processor"] += v["processor_"+name]
 	}
 	v["cores"] = v["processor"] * v["rate"] / 1e6

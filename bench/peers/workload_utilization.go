@@ -95,18 +95,15 @@ func measureUtilization(ctx context.Context, t *trial, workers int, took time.Du
 	if err != nil {
 		return err
 	}
-	before, err := t.cpuByProcess()
-	if err != nil {
-		return err
-	}
+	readCPU := t.startCPUMeter()
 	last, fewest, err := f.feed(ctx, t.cfg.window)
 	if err != nil {
 		return err
 	}
-	after, err := t.cpuByProcess()
+	used, err := readCPU()
 	window := (last.At - first.At).Seconds()
-	for name := range after {
-		v["cpu_"+name] = 100 * (after[name] - before[name]).Seconds() / window
+	for name, seconds := range used {
+		v["cpu_"+name] = 100 * seconds / window
 	}
 	v["workers"], v["slots"], v["backlog"] = float64(workers), float64(t.cfg.workerSlots), float64(fewest)
 	v["utilization"] = 100 * (last.Busy - first.Busy).Seconds() / window / float64(capacity)

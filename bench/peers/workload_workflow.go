@@ -98,10 +98,7 @@ func runWorkflow(ctx context.Context, t *trial, n int, after func(i, n int) []in
 	if err := writeWorkflow(file, n, after); err != nil {
 		return err
 	}
-	before, err := t.cpuByProcess()
-	if err != nil {
-		return err
-	}
+	readCPU := t.startCPUMeter()
 	start := time.Now()
 	id, err := runToEnd(ctx, t.command(t.found["mw"], "submit", "--file", file, "--id-only"))
 	if err != nil {
@@ -113,9 +110,9 @@ func runWorkflow(ctx context.Context, t *trial, n int, after func(i, n int) []in
 	}
 	v["total"] = time.Since(start).Seconds()
 	v["steps"], v["rate"] = float64(n), float64(n)/v["total"]
-	used, err := t.cpuByProcess()
+	used, err := readCPU()
 	for _, p := range t.processes {
-		v["cpu_"+p.name] = (used[p.name] - before[p.name]).Seconds() * 1e6 / float64(n)
+		v["cpu_"+p.name] = used[p.name] * 1e6 / float64(n)
 	}
 	return err
 }
