@@ -240,8 +240,5 @@ func pathOf(rec wire.Record) string {
 
 // clean maps the empty path to "/", as both servers do.
 func clean(path string) string {
-	if path == "" {
-		return "/"
-	}
-	return path
+	return cmp.Or(path, "/")
 }

@@ -206,17 +206,11 @@ func (r *run) send(n int, requests []Request) {
 			i++
 		}
 	}
-	if last := r.lines[len(r.lines)-1]; last.Op == wire.OpAuth && last.Code != wire.OK {
+	last := r.lines[len(r.lines)-1]
+	authFailed := last.Op == wire.OpAuth && last.Code != wire.OK
+	if authFailed || slices.ContainsFunc(requests, func(q Request) bool { return q.closesConn() }) {
 		r.readToEnd(n, c.conn)
 		c.conn = nil
-		return
-	}
-	for i := range requests {
-		if requests[i].closesConn() {
-			r.readToEnd(n, c.conn)
-			c.conn = nil
-			return
-		}
 	}
 }
 
