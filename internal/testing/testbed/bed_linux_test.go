@@ -64,9 +64,5 @@ func TestInteropNetworkDropsPackets(t *testing.T) {
 	h1.Silence()
 	timesOut(h3, "h1")
 	bed.Heal()
-	conn, err := h2.DialContext(t.Context(), "tcp", "h1:80")
-	if err != nil {
-		t.Fatal(err)
-	}
-	conn.Close()
+	h2.Run("curl -sS h1")
 }

@@ -1,7 +1,6 @@
 package testbed
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"regexp"
@@ -87,27 +86,6 @@ func (b *Bed) drop(outbound, inbound string) {
 func (b *Bed) Heal() {
 	b.t.Helper()
 	b.onHub("nft flush chain bridge bed faults")
-}
-
-// DialContext connects from this host to an IP address or a host's name. It fits [net/http.Transport].
-func (h *Host) DialContext(ctx context.Context, network, address string) (conn net.Conn, err error) {
-	name, port, err := net.SplitHostPort(address)
-	if err != nil {
-		return nil, err
-	}
-	for _, other := range h.bed.hosts {
-		if other.Name == name {
-			name = other.IP
-		}
-	}
-	if net.ParseIP(name) == nil { // Go would resolve the name on another thread, outside the bed.
-		return nil, fmt.Errorf("the bed has no host %q", name)
-	}
-	err = h.enter("net", func() (err error) {
-		conn, err = new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(name, port))
-		return err
-	})
-	return conn, err
 }
 
 // Listen lets the test serve a TCP port of the host, and opens that port in the firewall.
