@@ -12,7 +12,7 @@ import (
 // finalStatus returns the status that a move writes for a task, or "" if the move ends no task.
 func finalStatus(m *board.Move) task.Status {
 	switch m.Kind {
-	case board.Cancel, board.CancelLost:
+	case board.Cancel, board.CancelLost, board.Replace:
 		return task.StatusCancelled
 	case board.Skip:
 		return task.StatusSkipped
