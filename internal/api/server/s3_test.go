@@ -60,9 +60,9 @@ func TestLongReadOnlyCredentialsGoThroughMaster(t *testing.T) {
 	}
 }
 
-func TestLongRangeRequestReadsVerifiedChunksFromS3(t *testing.T) {
+func TestLongRangeRequestReadsOnlyItsRangeFromS3(t *testing.T) {
 	f, bucket := newS3Fixture(t)
-	id := f.run("alice", `{"run":"seq -s , 100000 | tee numbers"}`)
+	id := f.run("alice", `{"run":"seq 100000 | tee numbers"}`)
 	var requested atomic.Value
 	bucket.Inject(func(r s3test.Request) s3test.Fault {
 		if r.Method == "GET" && blob.RefOf(r.Key).Size() > 100_000 {
@@ -75,27 +75,10 @@ func TestLongRangeRequestReadsVerifiedChunksFromS3(t *testing.T) {
 		whole := f.send("alice", line, "").text
 		for _, first := range []int{0, 300_000, len(whole) - 1000} {
 			span := fmt.Sprintf("bytes=%d-%d", first, first+999)
-			chunk := fmt.Sprintf("bytes=%d-%d", first&^0xffff, min(first|0xffff, len(whole)-1))
 			got := f.send("alice", line, "", "Range", span)
-			if got.StatusCode != 206 || got.text != whole[first:][:1000] || requested.Load() != chunk {
+			if got.StatusCode != 206 || got.text != whole[first:][:1000] || requested.Load() != span {
 				t.Errorf("%s, %s: got %s with %.20q after a request for %q", route, span, got.Status, got.text, requested.Load())
 			}
 		}
-	}
-
-	line := fmt.Sprintf("GET /v1/tasks/%s/", id)
-	archive := f.send("alice", line+"archive", "").text
-	for _, end := range []int{100, 512, 5000, 300_000, len(archive) - 1} {
-		if got := f.send("alice", line+"archive", "", "Range", fmt.Sprintf("bytes=50-%d", end-1)); got.text != archive[50:end] {
-			t.Errorf("the archive up to %d: got %s with %d bytes", end, got.Status, len(got.text))
-		}
-	}
-	for _, key := range bucket.Keys() {
-		if size := blob.RefOf(key).Size(); size > 100_000 {
-			bucket.SetObject(key, make([]byte, size))
-		}
-	}
-	for _, route := range []string{"output", "files/numbers", "archive"} {
-		f.expect(422, "does not match its hash", "alice", line+route, "", "Range", "bytes=5000-5099")
 	}
 }

@@ -15,7 +15,8 @@
 //
 // Every key ends with the [Ref] of its content. A transfer in either direction withholds the last
 // bytes until the hash has matched, so a receiver never has complete data that is wrong.
-// [Store.OpenRange] verifies a part of a blob with checksums that it derives from the verified whole.
+// [Store.OpenRange] verifies a part of a blob with checksums that it derives from the verified whole,
+// or relies on a [CheckingBackend].
 package blob
 
 import (

@@ -283,6 +283,12 @@ func (c *Client) GetRange(ctx context.Context, key string, offset, length int64)
 	return r, err
 }
 
+// ChecksObjects implements [blob.CheckingBackend].
+func (c *Client) ChecksObjects(ctx context.Context) bool {
+	settings, err := c.Settings(ctx)
+	return err == nil && settings.isS3()
+}
+
 // Size implements [blob.Backend].
 func (c *Client) Size(ctx context.Context, key string) (size int64, err error) {
 	err = c.do(ctx, func(b blob.Backend) error {

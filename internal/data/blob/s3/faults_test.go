@@ -2,6 +2,7 @@ package s3_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -141,12 +142,21 @@ func TestRegion(t *testing.T) {
 	}
 }
 
-func TestRangeReadsOnlyItsChunks(t *testing.T) {
+// A checkingBackend reports that its storage is S3, as a cluster's client does.
+type checkingBackend struct {
+	blob.Backend
+	blob.RangeBackend
+}
+
+func (checkingBackend) ChecksObjects(context.Context) bool { return true }
+
+func TestRangeReadsOnlyItsBytes(t *testing.T) {
 	server, direct := newStore(t)
 	key, data := content(1 << 20)
 	for _, store := range []blob.Store{direct, throughMaster(t, direct)} {
 		read := func() ([]byte, error) {
-			r, err := store.OpenRange(t.Context(), key, 5000, 100)
+			checking := blob.Store{Backend: checkingBackend{store.Backend, store.Backend.(blob.RangeBackend)}}
+			r, err := checking.OpenRange(t.Context(), key, 5000, 100)
 			if err != nil {
 				return nil, err
 			}
@@ -154,10 +164,8 @@ func TestRangeReadsOnlyItsChunks(t *testing.T) {
 			return io.ReadAll(r)
 		}
 		server.SetObject("bucket/mw/"+key, data)
-		_, err := read() // The first range verifies the whole blob.
-		check(t, err)
 		server.Inject(func(r s3test.Request) s3test.Fault {
-			if r.Method == "GET" && r.Range != "bytes=0-65535" {
+			if r.Method == "GET" && r.Range != "bytes=5000-5099" {
 				t.Errorf("%T requested the range %q", store.Backend, r.Range)
 			}
 			return s3test.None
