@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -94,10 +95,10 @@ func (s *Server) Serves() bool {
 	return false
 }
 
-// exited reports whether the process has exited, without reaping it.
+// exited reports whether the process has exited, without reaping it. It needs /proc, and is false on other systems.
 func (s *Server) exited() bool {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", s.cmd.Process.Pid))
-	return err != nil || strings.Contains(string(stat), ") Z ")
+	return err != nil && runtime.GOOS == "linux" || strings.Contains(string(stat), ") Z ")
 }
 
 // newServer writes a server's configuration but does not start it. The server is killed when the
