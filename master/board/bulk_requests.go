@@ -97,6 +97,13 @@ func (b *Board) addBulk(u Unit, r *record, a *Answer) {
 	}
 }
 
+// releaseBulk makes a standby forget a request that the active master has completed.
+func (b *Board) releaseBulk(u Unit) {
+	if !b.leading {
+		b.bulk = slices.DeleteFunc(b.bulk, func(q *bulkRequest) bool { return q.unit == u })
+	}
+}
+
 func (q *bulkRequest) blocksStarts() bool {
 	return q.verb == task.ControlCancel || q.verb == task.ControlHold
 }

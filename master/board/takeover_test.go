@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mwqueue/mw/internal/record/bulk"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -80,6 +81,19 @@ func TestTakeoverDecidesSkipsAgain(t *testing.T) {
 			s.finishAll()
 			s.wantStatus(t, third, "done")
 		})
+	}
+}
+
+func TestStandbyForgetsCompletedRequests(t *testing.T) {
+	s := newStandbySim(t, simTask{options: func(s *task.Spec) {
+		s.Control, s.Requires, s.Payload = task.ControlCancel, []string{bulk.Capability}, bulk.Payload(bulk.Of([]uint32{9}))
+	}}, simTask{control: task.ControlCancel, target: 9})
+	before := s.b.units.count[directive]
+	clear(s.tasks)
+	s.change("tasks")
+	s.catchUp()
+	if left := len(s.b.bulk) + len(s.b.directives.pending); before != 2 || left != 0 {
+		t.Errorf("the standby had %d requests and then %d, want 2 and 0", before, left)
 	}
 }
 

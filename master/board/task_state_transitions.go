@@ -221,7 +221,11 @@ func (b *Board) route(u Unit, r *record, a *Answer) {
 	case isBulk(s):
 		b.addBulk(u, r, a)
 	case s.Control != "" && !(s.Control == task.ControlStart && a.Held):
-		b.directives.add(controlRequest{unit: u, verb: s.Control, target: s.Task}, r)
+		if b.leading {
+			b.directives.add(controlRequest{unit: u, verb: s.Control, target: s.Task}, r)
+		} else { // A new term reads the request again.
+			b.units.setState(r, directive)
+		}
 	case b.clock.isFuture(a.NotBefore) && !a.Held && !b.unrunnable.includes(r):
 		b.delayUnlessMailed(u, r, a)
 	default:
@@ -359,6 +363,7 @@ func (b *Board) release(u Unit) {
 	delete(b.directives.holds, u)
 	b.arrayEnded(u)
 	b.releaseManaged(u)
+	b.releaseBulk(u)
 	b.deps.remove(u, b.retention.add)
 	b.retention.reserved.ancestorEnded(u)
 }
