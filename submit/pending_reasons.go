@@ -300,7 +300,11 @@ func (t Task) backoffText(now time.Time) string {
 		return "suspended: " + journal.WaitText(t.Last.Awaits) + " until " + clockText(t.Again, now)
 	}
 	next := t.Attempts + 1
-	return fmt.Sprintf("%s: retry at %s (attempt %d of %d)", t.Last.How(), clockText(t.Again, now), next, next+max(0, t.Spec.Retries-t.Last.Charged))
+	count := fmt.Sprintf("attempt %d of %d", next, next+max(0, t.Spec.Retries-t.Last.Charged))
+	if used := t.Last.Charged; 0 < used && used < t.Attempts { // The total would seem to contradict --retries.
+		count = fmt.Sprintf("retry %d of %d", used, max(used, t.Spec.Retries))
+	}
+	return fmt.Sprintf("%s: retry at %s (%s)", t.Last.How(), clockText(t.Again, now), count)
 }
 
 func (o *Outlook) isQueueFull() bool { return placement.QueueIsFull(o.Queue.Most, o.Running) }

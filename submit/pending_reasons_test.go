@@ -37,6 +37,10 @@ func TestReasons(t *testing.T) {
 			o.Task.Again, o.Task.Attempts, o.Task.Spec.Retries = now.Add(20*time.Second), 2, 4
 			o.Task.Last = task.Attempt{Outcome: task.OutcomeFailed, Exit: 4, Charged: 2}
 		}, []Reason{{Obstacle: BacksOff, Text: "failed with exit code 4: retry at 14:03:20 (attempt 3 of 5)"}}, ""},
+		{"retry backoff after declined attempts", func(o *Outlook) {
+			o.Task.Again, o.Task.Attempts, o.Task.Spec.Retries = now.Add(20*time.Second), 4, 2
+			o.Task.Last = task.Attempt{Outcome: task.OutcomeFailed, Exit: 4, Charged: 2}
+		}, []Reason{{Obstacle: BacksOff, Text: "failed with exit code 4: retry at 14:03:20 (retry 2 of 2)"}}, ""},
 		{"backoff elapsed", func(o *Outlook) { o.Task.Again = now }, nil, ""},
 		{"submitted for later", func(o *Outlook) { o.Task.Spec.At = now.Add(24 * time.Hour) },
 			[]Reason{{Obstacle: NotYet, Text: "the task is scheduled to start at 2027-01-06 14:03:00 " + now.Format("-07:00")}}, ""},

@@ -172,18 +172,9 @@ type ElementList struct {
 
 // Elements returns the selected elements. Use [Selection.Head] to bound the result.
 func (d Direct) Elements(ctx context.Context, s Selection) (l ElementList, err error) {
-	if err := d.load(ctx, &s); err != nil {
+	running, err := d.loadWithRunning(ctx, &s)
+	if err != nil {
 		return l, err
-	}
-	var running map[int]submit.RunningElement
-	if s.hasUnfinished() {
-		// The states are read last, so that an element that finishes in between does not appear to wait.
-		if running, err = s.array.RunningElements(ctx); err == nil {
-			s.progress, err = s.array.Progress(ctx)
-		}
-		if err != nil {
-			return l, err
-		}
 	}
 	index := make(map[int]int) // index maps a position to its entry in the list.
 	for _, r := range s.Ranges {
@@ -217,6 +208,21 @@ func (d Direct) Elements(ctx context.Context, s Selection) (l ElementList, err e
 		}
 	}
 	return l, err
+}
+
+// loadWithRunning is like load, but also returns the running elements by position, because they are stored as waiting.
+// It queries the workers only if a selected element is unfinished.
+func (d Direct) loadWithRunning(ctx context.Context, s *Selection) (map[int]submit.RunningElement, error) {
+	if err := d.load(ctx, s); err != nil || !s.hasUnfinished() {
+		return nil, err
+	}
+	running, err := s.array.RunningElements(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// The states are read last, so that an element that finishes in between does not appear to wait.
+	s.progress, err = s.array.Progress(ctx)
+	return running, err
 }
 
 func (s Selection) hasUnfinished() bool {
@@ -287,7 +293,8 @@ func hasRun(s task.Status) bool {
 // reached, ElementResults delivers all rows anyway, and then returns an error that wraps
 // [submit.ErrNoRecords].
 func (d Direct) ElementResults(ctx context.Context, s Selection, read func(ElementResult) error) error {
-	if err := d.load(ctx, &s); err != nil {
+	running, err := d.loadWithRunning(ctx, &s)
+	if err != nil {
 		return err
 	}
 	return s.array.Rows(ctx, s.progress, s.Ranges, func(row submit.Row) error {
@@ -295,7 +302,9 @@ func (d Direct) ElementResults(ctx context.Context, s Selection, read func(Eleme
 			ID: s.ElementName(row.Position), Element: s.Shape.Number(row.Position),
 			Value: row.Value, State: cmp.Or(string(row.Status), submit.StateWaiting), Result: row.Result, ResultMissing: row.ResultMissing,
 		}
-		if a := row.Record; a != nil {
+		if now, ok := running[row.Position]; ok && row.Status == "" { // Its record would describe an earlier attempt.
+			r = ElementResult{ID: r.ID, Element: r.Element, Value: r.Value, State: submit.StateRunning, Worker: now.Worker}
+		} else if a := row.Record; a != nil {
 			r.Exit, r.Worker, r.ResultMasked = exitCode(*a), a.Worker, a.ResultMasked
 			r.CPUMillis, r.PeakMemory, r.Needs = a.CPUMillis, a.PeakMemory, s.array.Spec.Needs
 			r.Seconds = new(math.Round(a.Ended.Sub(a.Started).Seconds()*1000) / 1000)
