@@ -7,6 +7,7 @@ import (
 
 	"github.com/mwqueue/mw"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/security/audit"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -50,4 +51,20 @@ func TestScheduleKeepsTimedPauseWhenTimesChange(t *testing.T) {
 		s := orPanic(queue.Schedule(ctx, name))
 		c.expect("@monthly paused")(name, s.Cron, s.State)
 	}
+}
+
+func TestDirectScheduleWritesNoAuditEntry(t *testing.T) {
+	c, kind := newAPICluster(t), mw.Define[string, mw.None]("report")
+	queue := ops.Direct{Client: orPanic(submit.Open(submit.Config{Coordinator: c.servers}))}
+	defer queue.Close()
+	client := c.open(mw.ClientConfig{Coordinator: c.servers})
+	c.expect("<nil>")(kind.Schedule(ctx, client, "yearly", mw.Cron("@yearly", time.UTC), ""))
+	c.expect("<nil>")(queue.PauseSchedule(ctx, "yearly", 0))
+	var actions []string
+	for _, e := range orPanic(queue.Audit(ctx, audit.Query{})) {
+		if e.Target == "yearly" {
+			actions = append(actions, e.Action)
+		}
+	}
+	c.expect("[cron pause]")(actions)
 }

@@ -70,6 +70,11 @@ func (d directTransport) rows(ctx context.Context, s ops.Selection, some array.R
 	return d.ElementRows(ctx, s, read)
 }
 
+// PutSchedule writes no audit entry, because programs repeat the call at every start.
+func (d directTransport) PutSchedule(ctx context.Context, name string, s task.Schedule) (*ops.Schedule, error) {
+	return d.StoreSchedule(ctx, name, s)
+}
+
 func (d directTransport) deleteSchedule(ctx context.Context, name string) error {
 	return d.Client.DeleteSchedule(ctx, name)
 }

@@ -97,6 +97,12 @@ func (d Direct) Schedule(ctx context.Context, name string) (Schedule, error) {
 // PutSchedule creates or replaces a schedule. If the schedule is paused, it stays paused.
 // PutSchedule returns the previous schedule if its times or its spec were different.
 func (d Direct) PutSchedule(ctx context.Context, name string, s task.Schedule) (replaced *Schedule, err error) {
+	replaced, err = d.StoreSchedule(ctx, name, s)
+	return replaced, d.audit(ctx, err, "cron add", name, strings.TrimSpace(s.Cron+" "+s.Zone))
+}
+
+// StoreSchedule is like [Direct.PutSchedule], but writes no audit entry.
+func (d Direct) StoreSchedule(ctx context.Context, name string, s task.Schedule) (replaced *Schedule, err error) {
 	s = s.WithOwner(d.Caller(ctx).Owner(s.Owner()))
 	spec, _ := task.ParseSpec([]byte(s.Spec)) // SetSchedule rejects an invalid spec.
 	if _, err := d.Blobs().Retain(ctx, spec); err != nil {
@@ -117,7 +123,7 @@ func (d Direct) PutSchedule(ctx context.Context, name string, s task.Schedule) (
 	if err == nil && existed && (before.Cron != s.Cron || before.Zone != s.Zone || !sameSpec) {
 		replaced = new(newSchedule(submit.Schedule{Name: name, Schedule: before}))
 	}
-	return replaced, d.audit(ctx, err, "cron add", name, strings.TrimSpace(s.Cron+" "+s.Zone))
+	return replaced, err
 }
 
 // retime sets a schedule's cron expression and time zone. If either changes, the schedule restarts
