@@ -3,6 +3,7 @@ package connect
 import (
 	"context"
 	"errors"
+	"flag"
 	"io"
 	"net"
 	"testing"
@@ -55,7 +56,7 @@ func TestCertificateErrorsFailFast(t *testing.T) {
 func TestLastingCertificateErrorsEndCommand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		err := WhileTrusted(t.Context(), func(ctx context.Context) error {
-			c := cli.NewContext(nil, nil, &cli.Context{Context: ctx})
+			c := commandContext(ctx, "ps", "")
 			r := handshakeErrorsOf(c, 1)
 			request, client := io.Pipe()
 			watchTrust(c)
@@ -75,4 +76,39 @@ func TestLastingCertificateErrorsEndCommand(t *testing.T) {
 			t.Errorf("got %v, want the certificate error", err)
 		}
 	})
+}
+
+// commandContext returns the context of a command that has one boolean flag set.
+func commandContext(ctx context.Context, name, setFlag string) *cli.Context {
+	flags := flag.NewFlagSet(name, flag.ContinueOnError)
+	flags.Bool(setFlag, true, "")
+	c := cli.NewContext(nil, flags, &cli.Context{Context: ctx})
+	c.Command = &cli.Command{Name: name}
+	return c
+}
+
+func TestWaitingCommandsOutlastCertificateErrors(t *testing.T) {
+	for _, tt := range []struct {
+		name, flag string
+		want       error
+	}{
+		{"wait", "", nil}, {"submit", "", nil}, {"logs", "follow", nil},
+		{"logs", "", access.ErrRefused}, {"submit", "detach", access.ErrRefused},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			err := WhileTrusted(t.Context(), func(ctx context.Context) error {
+				c := commandContext(ctx, tt.name, tt.flag)
+				r := handshakeErrorsOf(c, 1)
+				watchTrust(c)
+				for range 3 {
+					r.record("a", access.ErrRefused)
+					time.Sleep(time.Hour)
+				}
+				return ctx.Err()
+			})
+			if !errors.Is(err, tt.want) {
+				t.Errorf("%+v: got %v", tt, err)
+			}
+		})
+	}
 }

@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"sync"
 	"time"
 
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/urfave/cli/v2"
 )
@@ -41,13 +44,26 @@ func WhileTrusted(ctx context.Context, command func(context.Context) error) erro
 	}
 }
 
-// watchTrust makes lasting certificate errors end the command.
+// waitsIndefinitely reports whether a command can run for as long as tasks do. Such a command outlasts every outage,
+// because a script would mistake its exit for the end of the work.
+func waitsIndefinitely(c *cli.Context) bool {
+	waiting := []string{"submit", "each", "wait", "top", "lock", "drain", "sbatch", "srun", "salloc"}
+	return slices.Contains(waiting, c.Command.Name) && !c.Bool("detach") || c.Bool("follow") || c.Bool("wait-if-full")
+}
+
+// watchTrust makes lasting certificate errors end the command. A waiting command prints a warning instead.
 func watchTrust(c *cli.Context) {
 	scope, hasScope := c.Context.Value(trustScopeKey{}).(trustScope)
 	if r, ok := c.Context.Value(handshakeErrorsKey{}).(*handshakeErrors); ok && hasScope {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.onLoss = func(err error) { scope.lose(fmt.Errorf("%w: %w", coordinator.ErrNoServer, err)) }
+		if waitsIndefinitely(c) {
+			var once sync.Once
+			r.onLoss = func(err error) {
+				once.Do(func() { console.Notef("warning: retrying until the certificate is replaced: %v", err) })
+			}
+		}
 	}
 }
 
