@@ -76,8 +76,9 @@ func runStep(c *cli.Context, j taskJournal, key journal.Key, argv []string) erro
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, &stdout, os.Stderr
 	cmd.Env = append(os.Environ(), parent.StepVariable+"="+e.Key.String())
-	result := resultVersion()
+	endWatch := watchResultFile(cmd)
 	code := stepExitCode(cmd.Run())
+	wroteResult := endWatch()
 	if cmd.Process == nil && strings.Contains(argv[0], " ") {
 		console.Notef("hint: a step runs without a shell; use: mw step NAME -- sh -c 'COMMAND'")
 	}
@@ -89,22 +90,13 @@ func runStep(c *cli.Context, j taskJournal, key journal.Key, argv []string) erro
 		return cmp.Or(err, printAndExit(c, stdout.kept.Bytes(), code))
 	}
 	call.Key, call.Value = e.Key, stdout.kept.Bytes()
-	if resultVersion() != result {
+	if wroteResult {
 		call.Abort = `a replay would lose what the step wrote to $MW_RESULT; use: mw step NAME -- COMMAND > "$MW_RESULT"`
 	}
 	if e, err = j.call(call); err != nil {
 		return err
 	}
 	return printAndExit(c, e.Value, 0)
-}
-
-// resultVersion returns a text that changes when data is written to the attempt's result file.
-func resultVersion() string {
-	info, err := os.Stat(os.Getenv("MW_RESULT"))
-	if err != nil || info.Size() == 0 {
-		return ""
-	}
-	return fmt.Sprint(info.Size(), info.ModTime())
 }
 
 // stepOutput keeps one byte more than the journal accepts.
