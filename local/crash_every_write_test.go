@@ -89,7 +89,7 @@ var uncoveredWrites = map[string]string{
 	"master delete /retries": "needs an hour; package internal/store/lookup tests the sweep", "master delete /retries/*": "see /retries",
 	"master create /usage": "needs 200 totals; package master tests the daily totals across failovers", "master delete /usage": "see /usage",
 	"master set /usage": "it is part of the transaction that archives tasks", "master set /usage/*": "see /usage",
-	"master set /failed-hooks": "no task depends on the record; package master tests it across restarts",
+	"master set /failed-hooks": "see TestLongCrashWhileSavingFailedHooks",
 	"master delete /removals":  "needs 1,000 removals; it is part of the transaction that creates a removal record",
 }
 
