@@ -147,6 +147,8 @@ var scenarios = map[string]func(*user){
 	"remove-sleeper":  (*user).removeSleeper,
 	"order-key":       (*user).orderKey,
 	"repair":          (*user).repairWorkflow,
+	"repair-chain":    (*user).repairChain,
+	"repair-durable":  (*user).repairDurable,
 	"step-rules":      (*user).stepRules,
 	"lost-after":      (*user).tolerantJob,
 	"preemption":      (*user).preemption,
