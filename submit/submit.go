@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+	"weak"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blobstore"
@@ -230,7 +231,7 @@ func (sub *submission) handles(s *coordinator.Session, ids []task.ID) []*Handle 
 	for i, id := range ids {
 		handles[i] = &Handle{c: sub.c, id: id, created: sub.created, joined: sub.b.joined}
 		handles[i].gen.Store(in)
-		handles[i].identity.Store(&identity{session: s, key: hashKey(sub.b.keys[i])})
+		handles[i].identity.Store(&identity{session: weak.Make(s), key: hashKey(sub.b.keys[i])})
 	}
 	return handles
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strconv"
 	"strings"
+	"weak"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/mwqueue/mw/coordinator"
@@ -15,9 +16,12 @@ import (
 // An identity distinguishes a task from another task with the same ID. IDs can repeat after the
 // service goes back to older data, which also ends all sessions.
 type identity struct {
-	session   *coordinator.Session // the last session in which the ID referred to the task
-	key       uint64               // a hash of the key in the spec; 0 if unknown
-	submitted int64                // Unix milliseconds, by the service's clock; 0 if unknown
+	// The session field is the last session in which the ID referred to the task. The pointer is weak, because
+	// a handle can outlive many sessions, and each session holds 1.5 MiB of buffers.
+	session weak.Pointer[coordinator.Session]
+
+	key       uint64 // a hash of the key in the spec; 0 if unknown
+	submitted int64  // Unix milliseconds, by the service's clock; 0 if unknown
 }
 
 // contradicts reports whether two identities belong to different tasks.
@@ -75,7 +79,7 @@ const (
 // same task. It reads the task once per session. The first successful read defines the task.
 func (h *Handle) verifyIdentity(ctx context.Context, s *coordinator.Session) error {
 	known := h.identity.Load()
-	if known != nil && known.session == s {
+	if known != nil && known.session.Value() == s {
 		return nil
 	}
 	now, err := readIdentity(ctx, s, h.id, known != nil && known.submitted == 0)
@@ -108,10 +112,10 @@ func readIdentity(ctx context.Context, s *coordinator.Session, id task.ID, withK
 	got := read(ctx, s, id)[0]
 	if !errors.Is(got.Err, coordinator.ErrNoNode) {
 		spec, _ := task.ParseSpec(got.Bytes)
-		return identity{s, hashKey(spec.Key), got.Stat.Ctime.UnixMilli()}, got.Err
+		return identity{weak.Make(s), hashKey(spec.Key), got.Stat.Ctime.UnixMilli()}, got.Err
 	}
 	f, err := taskstore.Load(ctx, s, id, taskstore.Parts{})
-	found := identity{session: s, key: hashKey(f.Spec.Key)}
+	found := identity{session: weak.Make(s), key: hashKey(f.Spec.Key)}
 	if !f.Submitted.IsZero() {
 		found.submitted = f.Submitted.UnixMilli()
 	}

@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"os"
+	"runtime"
 	"testing"
+	"time"
+	"weak"
 
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -59,4 +62,25 @@ func TestHandleDetectsReusedID(t *testing.T) {
 	if r, err := kept.Wait(ctx); err != nil || r.Status != task.StatusDone {
 		t.Errorf("the task in the backup: Wait = %q, %v, want done", r.Status, err)
 	}
+}
+
+// Programs and the API server keep handles for longer than a session lasts.
+func TestHandleDoesNotRetainEndedSession(t *testing.T) {
+	c, ctx := open(t, server(t)), t.Context()
+	h, err := c.Submit(ctx, task.Spec{Shell: "true"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, err := c.Session(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ended := weak.Make(s)
+	s.Close()
+	for deadline := time.Now().Add(time.Minute); ended.Value() != nil; runtime.GC() {
+		if _, err := c.Submit(ctx, task.Spec{Shell: "true"}); err != nil || time.Now().After(deadline) {
+			t.Fatalf("the ended session is still in memory (%v)", err)
+		}
+	}
+	runtime.KeepAlive(h)
 }
