@@ -42,6 +42,7 @@ func (w *FilterWait) Pending(orphans func() []int) bool {
 	if w.Expected {
 		limit = expectedFilterTime
 	}
+	w.filters = slices.DeleteFunc(w.filters, isBackgroundJob)
 	// A filter that exits during the first scan can end the input of a process that was already examined.
 	return time.Since(w.began) < limit && (AnyRunning(w.filters) || w.scan(orphans()) || w.scan(orphans()))
 }
@@ -92,6 +93,13 @@ func (w *FilterWait) scan(pids []int) (found bool) {
 		}
 	}
 	return found
+}
+
+// isBackgroundJob reports whether a process's stdin is /dev/null. A shell's background job looks like a filter
+// until it has replaced the command's own stdin in that way.
+func isBackgroundJob(p Process) bool {
+	stdin, _ := os.Readlink(procPath(p.PID, "fd/0"))
+	return stdin == os.DevNull
 }
 
 // isConnectingPipe reports whether a process is a bash that holds both ends of a pipe. A process substitution
