@@ -1,7 +1,6 @@
 """The rules of Django's "Tasks framework" documentation and of its built-in backends."""
 
 import asyncio
-import os
 from datetime import datetime, timedelta
 
 import django
@@ -18,10 +17,11 @@ from mwqueue.django import Backend, prepare
 
 @pytest.fixture(scope="module")
 def django_worker(mw_dev):
-    os.environ["DJANGO_SETTINGS_MODULE"] = "site_app.settings"
-    django.setup()
-    with mw_dev.worker("--django", "-c1", "--queue=default,mail"):
-        yield
+    with pytest.MonkeyPatch.context() as patch:  # Later test files start processes with other settings.
+        patch.setenv("DJANGO_SETTINGS_MODULE", "site_app.settings")
+        django.setup()
+        with mw_dev.worker("--django", "-c1", "--queue=default,mail"):
+            yield
 
 
 @pytest.fixture
