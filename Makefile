@@ -27,14 +27,14 @@ DEFAULT_GOGC  := -exec 'env -u GOGC'
 PARALLEL := -p 4 -parallel 4
 SLOWEST  := ./cmd/mw ./local ./internal/api/webui ./mwtest ./zkserver ./compat ./coordinator ./submit ./master ./worker ./zkserver/programs ./zkserver/difftest ./zkserver/suites
 
-# `make test` leaves two things to `make long`: the slow tests, and the packages that test whole servers or clusters.
+# `make test` leaves two things to `make long`: the slow tests, and the packages that test the whole binary, servers or clusters.
 SLOW_TESTS := '^Test(Long|Script$$)'
-SYSTEM     := ./zkserver ./mwtest ./compat ./local ./bench ./examples/... ./internal/api/server ./internal/api/webui \
+SYSTEM     := ./cmd/mw ./zkserver ./mwtest ./compat ./local ./bench ./examples/... ./internal/api/server ./internal/api/webui \
 	./zkserver/ensemble ./zkserver/difftest ./zkserver/programs ./zkserver/storm ./zkserver/suites ./zkserver/zkbench \
-	./internal/testing/costs ./internal/testing/soak ./internal/testing/testbed
+	./master ./coordinator ./compat/api ./internal/testing/costs ./internal/testing/soak ./internal/testing/testbed
 
-# `make test` spends most of its time compiling, so it turns off optimization, except where a test counts allocations.
-UNOPTIMIZED := '-gcflags=github.com/mwqueue/mw/...=-N -l -dwarf=false' -gcflags=github.com/mwqueue/mw/zkserver/tree=-dwarf=false
+# `make test` spends most of its time compiling, so it optimizes only the standard library and a package whose tests count allocations.
+UNOPTIMIZED := '-gcflags=all=-N -l -dwarf=false' -gcflags=std=-dwarf=false -gcflags=github.com/mwqueue/mw/zkserver/tree=-dwarf=false
 
 # `make race` skips packages whose tests only drive other processes, and packages that start no goroutines.
 # A test in internal/testing/repocheck verifies the second list.
