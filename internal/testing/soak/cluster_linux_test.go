@@ -30,7 +30,10 @@ var settings = map[string][]string{
 		"MW_MASTER_HISTORY_TASKS=1000", // The master applies the age limit only once an hour.
 		"MW_MASTER_MAX_LOST=100",       // no scenario is a poison task
 	},
-	"worker": {"MW_WORKER_OUTPUT_AGE=" + history.String(), "MW_WORKER_HANDLER=echo=cat", "MW_WORKER_OFFER=license=1", "MW_WORKER_GRACE=2s"},
+	"worker": {
+		"MW_WORKER_OUTPUT_AGE=" + history.String(), "MW_WORKER_HANDLER=echo=cat", "MW_WORKER_OFFER=license=1", "MW_WORKER_GRACE=2s",
+		"MW_WORKER_INPUT_CACHE=32K", // seven small files
+	},
 }
 
 // A cluster holds the processes under test. The first process of each role is never restarted.
