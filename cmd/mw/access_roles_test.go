@@ -332,7 +332,7 @@ func TestNewServerEnforcesAccessBeforeFirstMaster(t *testing.T) {
 	}
 }
 
-// Every role tries every action. In contrast, "make test" tries each action only with the lowest
+// Every role tries every action. In contrast, the short test tries each action only with the lowest
 // permitted role and the role below it.
 func TestInteropAllRolesOnOurServer(t *testing.T) {
 	if os.Getenv("MW_INTEROP") == "" {
