@@ -175,6 +175,8 @@ type submission struct {
 
 	leader *leaderInfo // was read together with the idempotency keys; nil once it has been used
 
+	guard []coordinator.Op // further operations of the transaction; see [submission.excludeConflicts]
+
 	partial bool // a limit on waiting tasks may shorten the batch
 
 	// The "lost" field is set if the reply to a create request was lost and the outcome is still
@@ -297,6 +299,9 @@ func (sub *submission) try(ctx context.Context, s *coordinator.Session) ([]task.
 		return nil, fmt.Errorf("submit: %w", err)
 	}
 	if err := sub.checkCounter(ctx, s, now); err != nil {
+		return nil, err
+	}
+	if err := sub.excludeConflicts(ctx, s); err != nil {
 		return nil, err
 	}
 	room, err := sub.admit(ctx, s)

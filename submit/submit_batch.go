@@ -53,6 +53,8 @@ type batch struct {
 
 	debounced *task.Spec // the spec of the batch's only task, if that task is debounced
 
+	singleton *singletonSearch // is set if the batch's only task is a singleton
+
 	skips      []int // sequence numbers to skip before each task; empty if there are none
 	collisions int   // number of sequence number collisions so far
 
@@ -102,12 +104,16 @@ func newBatches(specs []task.Spec) ([]*batch, error) {
 		}
 		data := spec.Encode()
 		op := createTaskOp(&spec, data)
-		if n := len(batches); n == 0 || batches[n-1].full(op) || spec.Debounce != nil {
+		isSingleton := spec.Singleton && spec.HeldWith == "" // the members of a group are submitted out of order
+		if n := len(batches); n == 0 || batches[n-1].full(op) || spec.Debounce != nil || isSingleton {
 			batches = append(batches, new(batch))
 		}
 		b := batches[len(batches)-1]
 		if spec.Debounce != nil {
 			b.debounced = new(spec)
+		}
+		if isSingleton {
+			b.singleton = &singletonSearch{spec: spec}
 		}
 		if b.schedule = spec.Schedule; keyed {
 			b.setForms(workflow.KeyForms(given))
@@ -162,7 +168,7 @@ func createTaskOp(spec *task.Spec, data []byte) coordinator.Op {
 func mayLackNode(key string) bool { return task.IsPlainUUID(key) || !task.HasKeyNode(key) }
 
 func (b *batch) full(next coordinator.Op) bool {
-	return b.debounced != nil || len(b.ops) >= batchTasks || b.bytes+next.Size() > batchBytes
+	return b.debounced != nil || b.singleton != nil || len(b.ops) >= batchTasks || b.bytes+next.Size() > batchBytes
 }
 
 // multi returns the transaction that creates the batch's tasks. Normally, the first operation

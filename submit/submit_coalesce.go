@@ -28,7 +28,9 @@ func (sub *submission) transact(ctx context.Context, s *coordinator.Session, at 
 	claim, _ := ctx.Value(claimKey{}).(*runClaim)
 	switch b := sub.b; {
 	case claim != nil && claim.name == b.schedule:
-		results, err = claim.transact(ctx, s, b.multi(at))
+		results, err = claim.transact(ctx, s, append(b.multi(at), sub.guard...))
+	case len(sub.guard) > 0:
+		results, err = s.Multi(ctx, append(b.multi(at), sub.guard...)...)
 	case b.keyed:
 		return sub.c.keyed.create(ctx, s, b, at)
 	case len(b.ops) == 1 && len(b.skips) == 0:

@@ -235,7 +235,10 @@ func lostCreate(t *testing.T, c *Client, s *coordinator.Session, spec task.Spec)
 	if sub.lost, err = c.currentSnapshot(t.Context(), s); err != nil {
 		t.Fatal(err)
 	}
-	results, err := s.Multi(t.Context(), sub.b.multi(sub.lost)...)
+	if err := sub.excludeConflicts(t.Context(), s); err != nil {
+		t.Fatal(err)
+	}
+	results, err := s.Multi(t.Context(), append(sub.b.multi(sub.lost), sub.guard...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -366,5 +369,25 @@ func TestUnreadableTaskDoesNotBreakOtherCalls(t *testing.T) {
 	l, err := c.Tasks(t.Context(), Query{})
 	if err != nil || len(l.Tasks) != 5 || l.Tasks[4].State != StateUnreadable {
 		t.Errorf("listed %+v, %v, want five, the oldest unreadable", l.Tasks, err)
+	}
+}
+
+// The stored spec of a singleton differs from the submitted spec. That must not hide the task from its submit.
+func TestLostCreateOfSingletonIsFound(t *testing.T) {
+	for _, key := range []string{"", "solo-2"} {
+		c, s := clientAndSession(t)
+		spec := task.Spec{Shell: "true", Name: "solo", Singleton: true}
+		first, err := c.Submit(t.Context(), spec)
+		if err != nil {
+			t.Fatal(err)
+		}
+		spec.Key = key
+		sub, ids := lostCreate(t, c, s, c.owned(t.Context(), spec)[0])
+		if found, err := sub.try(t.Context(), s); err != nil || !slices.Equal(found, ids) {
+			t.Errorf("with the key %q, the next try returned %v, %v, want %v", key, found, err, ids)
+		}
+		if stored, err := c.Specs(t.Context(), ids); err != nil || stored[0].Spec.Behind != task.NewIDList(first.ID()) {
+			t.Errorf("with the key %q, the stored tasks are %+v, %v, want a task behind %s", key, stored, err, first.ID())
+		}
 	}
 }

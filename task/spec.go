@@ -133,7 +133,8 @@ type Spec struct {
 	After []After `json:"after,omitempty"`
 
 	// Behind lists further tasks that must finish first, in any state. They pass no results or files.
-	// A queued run of a schedule lists the runs before its predecessor. Older masters ignore it.
+	// A queued run of a schedule lists the runs before its predecessor, and a singleton lists the
+	// singletons that were submitted concurrently. Older masters ignore it.
 	Behind IDList `json:"behind,omitempty"`
 
 	// OrderKey makes an owner's tasks with this key run one at a time, in submit order. A task that ends in a
@@ -240,7 +241,8 @@ type Spec struct {
 	Journal ID `json:"journal,omitempty"`
 
 	// Singleton records that After includes the unfinished tasks with the same name, as with Slurm's
-	// --dependency=singleton. A retry of the task must wait for such tasks too.
+	// --dependency=singleton. A retry of the task must wait for such tasks too. A submit adds the
+	// owner's singletons that After lacks to Behind.
 	Singleton bool `json:"singleton,omitempty"`
 
 	// OnSuccess and OnFailure are hooks: tasks that are submitted atomically when this task

@@ -107,6 +107,7 @@ func (s *Spec) clearAmbient() {
 	s.Depth = 0
 	s.Singleton = false
 	s.IfMet = false
+	s.Behind = ""
 	s.Journal = ""
 }
 

@@ -1,7 +1,9 @@
 package ops_test
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -75,4 +77,115 @@ func TestRunWithParamsKeepsItsSeals(t *testing.T) {
 			t.Errorf("%s has the day %q, want 2", what, day)
 		}
 	}
+}
+
+// concurrently calls f n times at once, and returns the results of the calls that were not refused.
+func concurrently(t *testing.T, n int, f func(i int) (ops.Ref, error)) (created []task.ID) {
+	var mu sync.Mutex
+	var clients sync.WaitGroup
+	for i := range n {
+		clients.Go(func() {
+			ref, err := f(i)
+			mu.Lock()
+			defer mu.Unlock()
+			if err == nil {
+				created = append(created, ref.ID)
+			} else if !errors.Is(err, submit.ErrNotEnded) {
+				t.Error(err)
+			}
+		})
+	}
+	clients.Wait()
+	slices.SortFunc(created, task.CompareIDs)
+	return created
+}
+
+// expectChain fails unless each task waits for exactly the earlier tasks.
+func expectChain(t *testing.T, tasks []submit.Task) {
+	t.Helper()
+	var earlier []task.ID
+	for _, x := range tasks {
+		var awaited []task.ID
+		for _, a := range x.Spec.Before() {
+			awaited = append(awaited, a.Task)
+		}
+		if slices.SortFunc(awaited, task.CompareIDs); !slices.Equal(awaited, earlier) {
+			t.Errorf("%s waits for %v, want %v", x.ID, awaited, earlier)
+		}
+		earlier = append(earlier, x.ID)
+	}
+}
+
+func TestConcurrentSingletonsWaitForEachOther(t *testing.T) {
+	ctx, q, _ := startQueue(t)
+	c := q.(ops.Direct).Client
+	solo := task.Spec{Handler: "work", Name: "solo", Owner: "ann", Singleton: true, Held: true}
+	must(q.Wait(ctx, must(q.Submit(ctx, task.Spec{Handler: "work", Name: "solo", Owner: "ann", Singleton: true}))))
+	must(q.Submit(ctx, task.Spec{Handler: "work", Name: "other", Owner: "ann", Singleton: true, Held: true}))
+	must(q.Submit(ctx, task.Spec{Handler: "work", Name: "solo", Owner: "bob", Singleton: true, Held: true}))
+
+	const n = 24
+	submitOne := func(i int) (ops.Ref, error) {
+		spec := solo
+		if i%2 == 0 {
+			spec.Key = fmt.Sprint("key-", i)
+		}
+		if i%3 == 0 {
+			spec.Array = &task.Array{Count: 2}
+			a, err := q.SubmitArray(ctx, spec, submit.Elements{})
+			return a.Ref, err
+		}
+		return q.Submit(ctx, spec)
+	}
+	ids := concurrently(t, n, submitOne)
+	if len(ids) != n {
+		t.Fatalf("%d tasks were submitted, want %d", len(ids), n)
+	}
+	expectChain(t, must(c.Specs(ctx, ids)))
+	for i := 0; i < n; i += 2 {
+		if again := must(submitOne(i)); !slices.Contains(ids, again.ID) {
+			t.Errorf("repeating the submit with key-%d created %s", i, again.ID)
+		}
+	}
+}
+
+func TestSingletonsInOneBatchWaitForEachOther(t *testing.T) {
+	ctx, q, _ := startQueue(t)
+	solo, plain := task.Spec{Handler: "work", Name: "solo", Singleton: true, Held: true}, task.Spec{Handler: "work"}
+	must(q.Wait(ctx, must(q.Submit(ctx, plain))))
+	refs := must(q.SubmitMany(ctx, []task.Spec{solo, plain, solo, solo}))
+	ids := []task.ID{refs[0].ID, refs[2].ID, refs[3].ID}
+	slices.SortFunc(ids, task.CompareIDs)
+	expectChain(t, must(q.(ops.Direct).Specs(ctx, ids)))
+}
+
+func TestConcurrentRetriesOfSingletonWaitForEachOther(t *testing.T) {
+	ctx, q, _ := startQueue(t)
+	first := must(q.Submit(ctx, task.Spec{Handler: "work", Name: "solo", Singleton: true, Queue: "q"}))
+	cancelTask(ctx, t, q, first)
+	ids := concurrently(t, 8, func(int) (ops.Ref, error) { return ops.RetryOne(ctx, q, first.ID) })
+	if len(ids) != 8 {
+		t.Fatalf("%d retries were submitted, want 8", len(ids))
+	}
+	expectChain(t, must(q.(ops.Direct).Specs(ctx, ids)))
+}
+
+func TestConcurrentRetriesKeepConcurrencyLimitOfArray(t *testing.T) {
+	ctx, q, _ := startQueue(t)
+	for range 5 {
+		first := must(q.SubmitArray(ctx, task.Spec{Handler: "work", Queue: "q", Array: &task.Array{Count: 4, Together: 1}}, submit.Elements{}))
+		cancelTask(ctx, t, q, first.Ref)
+		if ids := concurrently(t, 8, func(int) (ops.Ref, error) { return ops.RetryOne(ctx, q, first.ID) }); len(ids) != 1 {
+			t.Errorf("the retries are %v, want one", ids)
+		}
+	}
+}
+
+// cancelTask cancels a task in a queue without workers, and waits until it has ended.
+func cancelTask(ctx context.Context, t *testing.T, q ops.Queue, ref ops.Ref) {
+	t.Helper()
+	if err := q.(ops.Direct).Handle(ref.ID).Cancel(ctx); err != nil {
+		t.Fatal(err)
+	}
+	must(q.Wait(ctx, ref))
 }

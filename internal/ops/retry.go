@@ -423,17 +423,18 @@ func (d Direct) RetryElements(ctx context.Context, s Selection, changes ...retri
 
 // resubmitElements submits a retry of the selected elements of the run "old".
 func (d Direct) resubmitElements(ctx context.Context, s Selection, spec task.Spec, old retries.Run) (Ref, error) {
-	whole, err := d.Retries().Whole(ctx, old.Link)
-	if errors.Is(err, submit.ErrNoTask) {
-		whole, err = d.Retries().Family(ctx, old.ID, lookup.Everything)
-	}
+	whole, err := d.wholeFamily(ctx, old)
 	if err != nil {
 		return Ref{}, fmt.Errorf("retry %s: %w", s.ID, err)
 	}
-	// Each unfinished run of the family would use the whole concurrency limit.
-	limit := cmp.Or(spec.Array.Together, spec.Array.PerWorker)
-	if i := slices.IndexFunc(whole, func(r retries.Run) bool { return r.Status == "" }); i >= 0 && limit > 0 {
-		return Ref{}, fmt.Errorf("%w, and a retry would exceed its concurrency limit of %d; wait for it first", NotEndedError(whole[i].ID), limit)
+	if limit := cmp.Or(spec.Array.Together, spec.Array.PerWorker); limit > 0 {
+		if err := checkNoneUnfinished(whole, limit); err != nil {
+			return Ref{}, err
+		}
+		ctx = lookup.WithPrecondition(ctx, func(ctx context.Context) error { // another client may retry the array too
+			whole, err := d.wholeFamily(ctx, old)
+			return cmp.Or(err, checkNoneUnfinished(whole, limit))
+		})
 	}
 	remaining := func(spans []retries.Span) []array.Range {
 		return retries.Ranges(spans, func(x retries.Span) bool { return x.Status != task.StatusDone })
@@ -463,4 +464,22 @@ func (d Direct) resubmitElements(ctx context.Context, s Selection, spec task.Spe
 		return Ref{}, fmt.Errorf("retry %s: %w", s.ID, err)
 	}
 	return NewRef(h), nil
+}
+
+// wholeFamily reads all runs of an array's family that still exist.
+func (d Direct) wholeFamily(ctx context.Context, member retries.Run) (lookup.Family, error) {
+	whole, err := d.Retries().Whole(ctx, member.Link)
+	if errors.Is(err, submit.ErrNoTask) {
+		return d.Retries().Family(ctx, member.ID, lookup.Everything)
+	}
+	return whole, err
+}
+
+// checkNoneUnfinished refuses a retry of an array with a concurrency limit, because each unfinished run of the
+// family would use the whole limit.
+func checkNoneUnfinished(whole lookup.Family, limit int) error {
+	if i := slices.IndexFunc(whole, func(r retries.Run) bool { return r.Status == "" }); i >= 0 {
+		return fmt.Errorf("%w, and a retry would exceed its concurrency limit of %d; wait for it first", NotEndedError(whole[i].ID), limit)
+	}
+	return nil
 }

@@ -149,13 +149,18 @@ func newTasks(tasks []submit.Task, now time.Time) []Task {
 		unfinished[t.ID] = t.Ended.IsZero()
 	}
 	return views(tasks, func(t submit.Task) Task {
-		v := NewTask(t, now)
-		i := slices.IndexFunc(t.Spec.After, func(a task.After) bool { return unfinished[a.Task] })
+		v, after := NewTask(t, now), Dependencies(t.Spec)
+		i := slices.IndexFunc(after, func(a task.After) bool { return unfinished[a.Task] })
 		if i >= 0 && v.Label == submit.StateWaiting && t.Attempts == 0 {
-			v.Label = "after " + t.Spec.After[i].Task.Short()
+			v.Label = "after " + after[i].Task.Short()
 		}
 		return v
 	})
+}
+
+// Dependencies returns the dependencies that views display. They include the tasks that must not overlap the task.
+func Dependencies(spec task.Spec) []task.After {
+	return task.Spec{After: spec.After, Behind: spec.Behind}.Before()
 }
 
 // A TaskList is one page of tasks.

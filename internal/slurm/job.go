@@ -233,7 +233,7 @@ func (j Job) reason(now time.Time) string {
 // dependency formats the unfinished dependencies, as in "afterok:41(unfulfilled)".
 func (j Job) dependency() string {
 	var parts []string
-	for _, a := range j.Task.Spec.After {
+	for _, a := range ops.Dependencies(j.Task.Spec) {
 		kind := cmp.Or(map[task.Ending]string{task.IfAny: "afterany", task.IfFailed: "afternotok"}[a.If], "afterok")
 		if a.Each == task.EachElement {
 			kind = "aftercorr"

@@ -79,7 +79,7 @@ var otherFields = []Field{
 	{"Schedule", Managed | Public},
 	{"HookOf", Managed | Public | RawText},
 	{"ScheduledAt", Managed | Public | Unsealed},
-	{"Behind", Managed | Public | Unsealed | FirstRun | RawText},
+	{"Behind", Managed | Public | Unsealed | FirstRun | RawText | Ambient},
 	{"StepOf", Managed | Public | Unsealed | RawText},
 	{"Step", Managed | Public | Unsealed},
 	{"HeldWith", Managed | Public | Unsealed | FirstRun | RawText},

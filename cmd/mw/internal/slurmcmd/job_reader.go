@@ -272,7 +272,7 @@ func (r *jobReader) assignedPositions(id task.ID, shape task.Array) ([]array.Ran
 func (r *jobReader) addBlockers(jobs []slurm.Job) error {
 	unfinished := make(map[task.ID]bool)
 	for _, j := range jobs {
-		for _, a := range j.Task.Spec.After {
+		for _, a := range ops.Dependencies(j.Task.Spec) {
 			if j.State == slurm.Pending {
 				unfinished[a.Task] = false
 			}
@@ -288,7 +288,7 @@ func (r *jobReader) addBlockers(jobs []slurm.Job) error {
 		}
 	}
 	for i, j := range jobs {
-		for _, a := range j.Task.Spec.After {
+		for _, a := range ops.Dependencies(j.Task.Spec) {
 			if j.State == slurm.Pending && unfinished[a.Task] {
 				jobs[i].Blockers = append(jobs[i].Blockers, a.Task)
 			}

@@ -252,7 +252,7 @@ func printStatus(w io.Writer, t ops.Details, env bool) error {
 		}
 		field(name, fmt.Sprintf("%d bytes", n))
 	}
-	field("after", console.Abbreviate(view.DependenciesText(t.Spec.After), 400))
+	field("after", console.Abbreviate(view.DependenciesText(ops.Dependencies(t.Spec)), 400))
 	field("owner", console.Abbreviate(t.Owner, 70))
 	if w := t.Spec.Workflow; w != nil {
 		field("params", console.Abbreviate(console.FormatPairs(w.Params), 400))
