@@ -115,7 +115,9 @@ func (c *cluster) prefix(t *testing.T, name string) []string {
 	}
 	env = append(env, settings[role]...)
 	if name == "worker2" {
-		env = append(env, "MW_WORKER_OFFER=seat=1") // replaces the license; see [user.preemption]
+		// The seat replaces the license. Its holder in [user.preemption] never finishes on a draining
+		// worker, so a shutdown needs a time limit, as in deploy/mw-worker.service.
+		env = append(env, "MW_WORKER_OFFER=seat=1", "MW_WORKER_DRAIN_TIMEOUT=40s")
 	}
 	return env
 }
