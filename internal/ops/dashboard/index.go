@@ -199,7 +199,7 @@ func (e *entry) setSpec(t submit.Task) {
 	e.name, e.command, e.kind = shorten(s.Name), commandOf(s), kindOf(s, t.Elements)
 	e.owner, e.queue, e.relations = intern(s.Owner), intern(s.QueueName()), noRelations
 	r := relations{schedule: s.Schedule, scheduledAt: millisOf(s.ScheduledAt), stepOf: s.StepOf, retryOf: s.RetryOf, retryRoot: s.RetryRoot, hookOf: s.HookOf, labels: s.Labels}
-	for _, a := range s.After {
+	for _, a := range ops.Dependencies(s) {
 		r.after = append(r.after, a.Task)
 	}
 	if r.schedule != "" || cmp.Or(r.stepOf, r.retryOf, r.retryRoot, r.hookOf) != "" || len(r.after)+len(r.labels) > 0 {

@@ -129,7 +129,7 @@ func DependenciesText(after []task.After) string {
 	return strings.Join(list, ", ")
 }
 
-var endingWords = map[task.Ending]string{task.IfAny: "ended", task.IfFailed: "failed"}
+var endingWords = map[task.Ending]string{task.IfAny: "in any state", task.IfFailed: "failed"}
 
 // HookText formats a hook's command, prefixed with the hook's task ID if the hook has been
 // submitted.

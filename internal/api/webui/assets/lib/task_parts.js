@@ -95,9 +95,9 @@ function RelatedTable({title, tasks, total, more}) {
 // Related links to a task's dependencies, dependents and retries.
 /** @param {{task: wire.OpsDetails}} props */
 export function Related({task}) {
-  const id = short(task.id), after = (task.spec.after ?? []).map(a => a.task), root = short(task.spec.retry_root || task.spec.retry_of || task.id);
+  const id = short(task.id), hasDependencies = Boolean(task.spec.after?.length || task.spec.behind), root = short(task.spec.retry_root || task.spec.retry_of || task.id);
   const search = params => useGet('tasks/search', {...params, limit: maxRelated}, 5000).data;
-  const dependencies = useGet(after.length > 0 ? 'tasks/search' : null, {dependencies_of: id, limit: maxRelated}, 5000).data;
+  const dependencies = useGet(hasDependencies ? 'tasks/search' : null, {dependencies_of: id, limit: maxRelated}, 5000).data;
   const dependents = search({dependents_of: id}), retries = search({retry_root: root});
   return html`<>
     ${dependents?.loading && html`<${Coverage} data=${dependents} subject="The list of related tasks" />`}
