@@ -146,24 +146,6 @@ func keyConflict(holder task.ID, key string) error {
 	return conflictError(fmt.Sprintf("%s holds the key %.100q; wait until that task has finished", holder, caller.UnscopedKey(key)))
 }
 
-// afterNamesakes returns the spec's dependencies, plus the unfinished tasks that have the spec's name.
-func (c *Client) afterNamesakes(ctx context.Context, spec task.Spec) ([]task.After, error) {
-	after := slices.Clone(spec.After)
-	q := Query{Name: spec.Name, NoControl: true, Brief: true}
-	if who := c.Caller(ctx); who.Verified || who.Name != spec.Owner {
-		q.Owner = spec.Owner
-	}
-	for t, err := range c.All(ctx, q) {
-		if err != nil {
-			return nil, err
-		}
-		if a := (task.After{Task: t.ID, If: task.IfAny}); t.Ended.IsZero() && !slices.Contains(after, a) && !shareOrderKey(spec, t.Spec) {
-			after = append(after, a)
-		}
-	}
-	return after, nil
-}
-
 func (c *Client) submitRetry(ctx context.Context, spec task.Spec, e Elements) (*Handle, error) {
 	if spec.Array == nil {
 		return c.Submit(ctx, spec)

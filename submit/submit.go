@@ -45,11 +45,15 @@ func (c *Client) submitInGeneration(ctx context.Context, spec task.Spec, other *
 	if err != nil {
 		return nil, err
 	}
-	batches, err := newBatches(c.owned(ctx, spec))
+	specs := c.owned(ctx, spec)
+	batches, err := newBatches(specs)
 	if err != nil {
 		return nil, err
 	}
 	sub := &submission{c: c, b: batches[0], requiredGen: other, inputs: inputs}
+	if spec.Singleton && spec.HeldWith == "" { // a group's own dependencies order its members
+		sub.singleton = &singletonSearch{spec: specs[0]}
+	}
 	handles, err := sub.retry(ctx, sub.try)
 	if err != nil {
 		return nil, err
@@ -63,7 +67,8 @@ const batchesInFlight = 8
 // SubmitMany adds many tasks to the queue, in concurrent transactions of up to 100 tasks. Each
 // transaction has the guarantees of [Client.Submit]. The handles are in the order of specs. Tasks
 // are queued in order within a transaction, but concurrent transactions may commit in any order.
-// If a task has an order key, the transactions are sequential.
+// If a task has an order key, the transactions are sequential. Unlike Submit, SubmitMany adds no
+// dependencies to a singleton.
 //
 // Set an idempotency key on all specs or on none. A repeated submit finds a transaction's tasks
 // only if all their keys match. If only some keys are in use, or a key belongs to a different task,
@@ -175,7 +180,7 @@ type submission struct {
 
 	leader *leaderInfo // was read together with the idempotency keys; nil once it has been used
 
-	guard []coordinator.Op // further operations of the transaction; see [submission.excludeConflicts]
+	singleton *singletonSearch // is set if the batch's only task is a singleton
 
 	partial bool // a limit on waiting tasks may shorten the batch
 

@@ -53,7 +53,7 @@ type batch struct {
 
 	debounced *task.Spec // the spec of the batch's only task, if that task is debounced
 
-	singleton *singletonSearch // is set if the batch's only task is a singleton
+	guard []coordinator.Op // ends the transaction; see [submission.excludeConflicts]
 
 	skips      []int // sequence numbers to skip before each task; empty if there are none
 	collisions int   // number of sequence number collisions so far
@@ -104,16 +104,12 @@ func newBatches(specs []task.Spec) ([]*batch, error) {
 		}
 		data := spec.Encode()
 		op := createTaskOp(&spec, data)
-		isSingleton := spec.Singleton && spec.HeldWith == "" // the members of a group are submitted out of order
-		if n := len(batches); n == 0 || batches[n-1].full(op) || spec.Debounce != nil || isSingleton {
+		if n := len(batches); n == 0 || batches[n-1].full(op) || spec.Debounce != nil {
 			batches = append(batches, new(batch))
 		}
 		b := batches[len(batches)-1]
 		if spec.Debounce != nil {
 			b.debounced = new(spec)
-		}
-		if isSingleton {
-			b.singleton = &singletonSearch{spec: spec}
 		}
 		if b.schedule = spec.Schedule; keyed {
 			b.setForms(workflow.KeyForms(given))
@@ -168,7 +164,7 @@ func createTaskOp(spec *task.Spec, data []byte) coordinator.Op {
 func mayLackNode(key string) bool { return task.IsPlainUUID(key) || !task.HasKeyNode(key) }
 
 func (b *batch) full(next coordinator.Op) bool {
-	return b.debounced != nil || b.singleton != nil || len(b.ops) >= batchTasks || b.bytes+next.Size() > batchBytes
+	return b.debounced != nil || len(b.ops) >= batchTasks || b.bytes+next.Size() > batchBytes
 }
 
 // multi returns the transaction that creates the batch's tasks. Normally, the first operation
@@ -193,7 +189,7 @@ func (b *batch) appendOps(ops []coordinator.Op, v snapshot) []coordinator.Op {
 	if b.checksTerm() {
 		ops = append(ops, coordinator.CheckOp(task.AssignPath, b.term))
 	}
-	return append(ops, b.keyOps(v)...)
+	return append(append(ops, b.keyOps(v)...), b.guard...)
 }
 
 // keyOps returns the operations that create or replace the znodes of the caller's keys.
@@ -213,6 +209,11 @@ func (b *batch) keyOps(v snapshot) (ops []coordinator.Op) {
 		ops = append(ops, coordinator.CreateOp(task.KeyPath(key), k.Encode(), coordinator.Persistent))
 	}
 	return ops
+}
+
+// canShareTransaction reports whether the batch may be coalesced with other submits.
+func (b *batch) canShareTransaction() bool {
+	return len(b.ops) == 1 && len(b.skips) == 0 && len(b.guard) == 0
 }
 
 // hasKeyNodes reports whether every task in the batch gets a key znode.

@@ -28,12 +28,10 @@ func (sub *submission) transact(ctx context.Context, s *coordinator.Session, at 
 	claim, _ := ctx.Value(claimKey{}).(*runClaim)
 	switch b := sub.b; {
 	case claim != nil && claim.name == b.schedule:
-		results, err = claim.transact(ctx, s, append(b.multi(at), sub.guard...))
-	case len(sub.guard) > 0:
-		results, err = s.Multi(ctx, append(b.multi(at), sub.guard...)...)
+		results, err = claim.transact(ctx, s, b.multi(at))
 	case b.keyed:
 		return sub.c.keyed.create(ctx, s, b, at)
-	case len(b.ops) == 1 && len(b.skips) == 0:
+	case b.canShareTransaction():
 		results, err = sub.c.createSingle(ctx, s, singleCreate{b, at})
 	default:
 		results, err = s.Multi(ctx, b.multi(at)...)
@@ -100,7 +98,7 @@ func (w *keyedWriter) create(ctx context.Context, s *coordinator.Session, b *bat
 	// If none of the keys has a znode, a newer snapshot is safe to use: creating a key's znode
 	// fails if another submit has taken the key in the meantime.
 	isFree := !b.needsScan && len(b.nodes) == 0
-	if isFree && at.allKeyed() && len(b.ops) == 1 && len(b.skips) == 0 {
+	if isFree && at.allKeyed() && b.canShareTransaction() {
 		one := &singleCreate{b, at}
 		a, err := w.singles.Do(ctx, at.session, one)
 		switch {

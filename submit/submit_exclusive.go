@@ -13,9 +13,9 @@ import (
 )
 
 // excludeConflicts prepares the submit of a task that must not overlap certain other tasks, even if they are
-// submitted concurrently. It sets sub.guard. For any other task, it makes no request.
+// submitted concurrently. It sets the batch's guard. For any other task, it makes no request.
 func (sub *submission) excludeConflicts(ctx context.Context, s *coordinator.Session) (err error) {
-	precondition, singleton := lookup.PreconditionOf(ctx), sub.b.singleton
+	precondition, singleton := lookup.PreconditionOf(ctx), sub.singleton
 	if precondition == nil && singleton == nil {
 		return nil
 	}
@@ -24,7 +24,7 @@ func (sub *submission) excludeConflicts(ctx context.Context, s *coordinator.Sess
 			return err
 		}
 	}
-	if sub.guard, err = lookup.ExclusionGuard(ctx, s); err != nil {
+	if sub.b.guard, err = lookup.ExclusionGuard(ctx, s); err != nil {
 		return fmt.Errorf("submit: %w", err)
 	}
 	if precondition != nil {
@@ -38,7 +38,7 @@ func (sub *submission) excludeConflicts(ctx context.Context, s *coordinator.Sess
 	if err := singleton.searchNew(ctx, s); err != nil {
 		return fmt.Errorf("submit: look for tasks named %.100q: %w", singleton.spec.Name, err)
 	}
-	return sub.b.waitFor(singleton.missed)
+	return sub.b.waitFor(slices.Concat(singleton.spec.Behind.IDs(), singleton.missed))
 }
 
 // A singletonSearch finds the singletons that a new singleton must wait for, but that its After field lacks. The
@@ -56,6 +56,14 @@ func (x *singletonSearch) searchAll(ctx context.Context, c *Client, s *coordinat
 		return fmt.Errorf("submit: %w", err)
 	}
 	x.missed = nil
+	// The caller's search has covered all tasks up to the newest dependency. In a long chain, that is a recent task.
+	if len(x.spec.After) > 0 {
+		newest, _ := slices.MaxFunc(x.spec.After, func(a, b task.After) int { return task.CompareIDs(a.Task, b.Task) }).Task.Seq()
+		if x.next.Near(newest)-newest <= readsInFlight {
+			x.next, x.session = newest+1, s
+			return nil
+		}
+	}
 	unfinished := []string{StateWaiting, StateHeld, StateAssigned, StateCancelling}
 	for t, err := range c.All(ctx, Query{Name: x.spec.Name, States: unfinished, NoControl: true, Brief: true}) {
 		if err != nil {
@@ -101,7 +109,9 @@ func (b *batch) waitFor(ids []task.ID) error {
 	if err != nil {
 		return fmt.Errorf("submit: %w", err)
 	}
-	ids = slices.Concat(b.singleton.spec.Behind.IDs(), ids)
+	if spec.Debounce != nil {
+		ids = slices.DeleteFunc(ids, func(id task.ID) bool { return slices.Contains(spec.Debounce.Follows, id) })
+	}
 	slices.SortFunc(ids, task.CompareIDs)
 	if ids = slices.Compact(ids); len(ids) > task.MaxAfter {
 		return fmt.Errorf("submit: %d singletons named %.100q are unfinished, but a task can wait for at most %d", len(ids), spec.Name, task.MaxAfter)

@@ -235,10 +235,13 @@ func lostCreate(t *testing.T, c *Client, s *coordinator.Session, spec task.Spec)
 	if sub.lost, err = c.currentSnapshot(t.Context(), s); err != nil {
 		t.Fatal(err)
 	}
+	if spec.Singleton {
+		sub.singleton = &singletonSearch{spec: spec}
+	}
 	if err := sub.excludeConflicts(t.Context(), s); err != nil {
 		t.Fatal(err)
 	}
-	results, err := s.Multi(t.Context(), append(sub.b.multi(sub.lost), sub.guard...)...)
+	results, err := s.Multi(t.Context(), sub.b.multi(sub.lost)...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -149,19 +149,9 @@ func TestConcurrentSingletonsWaitForEachOther(t *testing.T) {
 	}
 }
 
-func TestSingletonsInOneBatchWaitForEachOther(t *testing.T) {
-	ctx, q, _ := startQueue(t)
-	solo, plain := task.Spec{Handler: "work", Name: "solo", Singleton: true, Held: true}, task.Spec{Handler: "work"}
-	must(q.Wait(ctx, must(q.Submit(ctx, plain))))
-	refs := must(q.SubmitMany(ctx, []task.Spec{solo, plain, solo, solo}))
-	ids := []task.ID{refs[0].ID, refs[2].ID, refs[3].ID}
-	slices.SortFunc(ids, task.CompareIDs)
-	expectChain(t, must(q.(ops.Direct).Specs(ctx, ids)))
-}
-
 func TestConcurrentRetriesOfSingletonWaitForEachOther(t *testing.T) {
 	ctx, q, _ := startQueue(t)
-	first := must(q.Submit(ctx, task.Spec{Handler: "work", Name: "solo", Singleton: true, Queue: "q"}))
+	first := must(q.Submit(ctx, task.Spec{Handler: "unserved", Name: "solo", Singleton: true}))
 	cancelTask(ctx, t, q, first)
 	ids := concurrently(t, 8, func(int) (ops.Ref, error) { return ops.RetryOne(ctx, q, first.ID) })
 	if len(ids) != 8 {
@@ -173,7 +163,7 @@ func TestConcurrentRetriesOfSingletonWaitForEachOther(t *testing.T) {
 func TestConcurrentRetriesKeepConcurrencyLimitOfArray(t *testing.T) {
 	ctx, q, _ := startQueue(t)
 	for range 5 {
-		first := must(q.SubmitArray(ctx, task.Spec{Handler: "work", Queue: "q", Array: &task.Array{Count: 4, Together: 1}}, submit.Elements{}))
+		first := must(q.SubmitArray(ctx, task.Spec{Handler: "unserved", Array: &task.Array{Count: 4, Together: 1}}, submit.Elements{}))
 		cancelTask(ctx, t, q, first.Ref)
 		if ids := concurrently(t, 8, func(int) (ops.Ref, error) { return ops.RetryOne(ctx, q, first.ID) }); len(ids) != 1 {
 			t.Errorf("the retries are %v, want one", ids)
@@ -181,11 +171,41 @@ func TestConcurrentRetriesKeepConcurrencyLimitOfArray(t *testing.T) {
 	}
 }
 
-// cancelTask cancels a task in a queue without workers, and waits until it has ended.
+// cancelTask cancels a task whose handler no worker has, and waits until it has ended.
 func cancelTask(ctx context.Context, t *testing.T, q ops.Queue, ref ops.Ref) {
 	t.Helper()
 	if err := q.(ops.Direct).Handle(ref.ID).Cancel(ctx); err != nil {
 		t.Fatal(err)
 	}
 	must(q.Wait(ctx, ref))
+}
+
+// A dependent waits for all retries of its dependency, and a singleton's retry waits for all tasks with its name.
+func TestRetryOfSingletonDoesNotWaitForItsDependent(t *testing.T) {
+	for _, isDirect := range []bool{true, false} {
+		ctx, q, _ := startQueue(t)
+		first := must(q.Submit(ctx, task.Spec{Handler: "unserved", Name: "solo", Singleton: true}))
+		cancelTask(ctx, t, q, first)
+		retry, dependency := must(ops.RetryOne(ctx, q, first.ID)), first
+		if !isDirect {
+			dependency = must(q.Submit(ctx, task.Spec{Handler: "work", After: []task.After{{Task: first.ID}}}))
+		}
+		dependent := must(q.Submit(ctx, task.Spec{Handler: "work", Name: "solo", After: []task.After{{Task: dependency.ID}}}))
+		if ref, err := ops.RetryOne(ctx, q, first.ID); !errors.Is(err, submit.ErrNotEnded) {
+			t.Fatalf("the second retry returned %s, %v, want a refusal", ref.ID, err)
+		}
+		cancelTask(ctx, t, q, retry)
+		must(q.Wait(ctx, dependent))
+		must(ops.RetryOne(ctx, q, first.ID))
+	}
+}
+
+// Like sbatch, each client lists only the tasks that existed before the race.
+func TestConcurrentSingletonsExtendChain(t *testing.T) {
+	ctx, q, _ := startQueue(t)
+	solo := task.Spec{Handler: "unserved", Name: "solo", Singleton: true}
+	first := must(q.Submit(ctx, solo))
+	solo.After = []task.After{{Task: first.ID, If: task.IfAny}}
+	ids := concurrently(t, 8, func(int) (ops.Ref, error) { return q.Submit(ctx, solo) })
+	expectChain(t, must(q.(ops.Direct).Specs(ctx, append([]task.ID{first.ID}, ids...))))
 }

@@ -2,6 +2,7 @@ package lookup
 
 import (
 	"context"
+	"errors"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/task"
@@ -11,11 +12,18 @@ import (
 // before the search, and add the operations to the transaction that creates the task. That transaction fails with
 // [coordinator.ErrBadVersion] if another guarded submit has succeeded in between.
 //
-// The guard is the data version of /schedules. Every release lets clients write that znode, its data has no
-// meaning, and plain submits do not depend on it. Before the first master has created it, there is no guard.
+// The guard is the data version of /schedules. Every release lets clients write that znode, no program reads its
+// data, and plain submits do not depend on it. A change of a schedule also increments the version, which costs
+// only another search.
 func ExclusionGuard(ctx context.Context, s *coordinator.Session) ([]coordinator.Op, error) {
 	stat, exists, err := s.Exists(ctx, task.SchedulesPath)
-	if err != nil || !exists {
+	if err == nil && !exists { // No master has started yet.
+		_, err = s.Create(ctx, task.SchedulesPath, nil, coordinator.Persistent)
+		if errors.Is(err, coordinator.ErrNodeExists) || errors.Is(err, coordinator.ErrUnknownOutcome) {
+			err = nil // If the version is not 0, or the znode is missing, the transaction fails and is repeated.
+		}
+	}
+	if err != nil {
 		return nil, err
 	}
 	return []coordinator.Op{coordinator.SetOp(task.SchedulesPath, nil, stat.Version)}, nil
