@@ -72,10 +72,12 @@ func (s solr) await(path, body, want string) {
 	})
 }
 
-// add indexes a document. Repeating the request is harmless.
+// add indexes a document and makes it searchable. Repeating the requests is harmless.
+// The commit is a separate request, so that it follows an update that Solr forwards again after a leader change.
 func (s solr) add(id string) {
 	s.t.Helper()
-	s.await("pages/update/json?commit=true", `[{"id":"`+id+`"}]`, `"status":0`)
+	s.await("pages/update/json?commit=false", `[{"id":"`+id+`"}]`, `"status":0`)
+	s.await("pages/update/json?commit=true", "[]", `"status":0`)
 }
 
 // awaitDocuments waits until the node's own replica has n documents.
