@@ -94,10 +94,14 @@ func (c *Client) submitter(ctx context.Context) (children.Submitter[ops.Ref], op
 	}
 	s.Find = t.TaskWithKey
 	s.Reused = func(id task.ID) {
+		s.Parent.Warn(children.ReuseWarning(id, "pass mw.WithoutReuse(ctx)"))
 		c.log.Warn().Str("task", string(id)).Msg("reusing a child of an earlier attempt; to run it again, use WithoutReuse")
 	}
 	if _, isDirect := t.(*ops.Direct); isDirect {
-		s.Unverified = func(warning string) { c.coordinator.Log.Warn().Msg(warning) }
+		s.Unverified = func(warning string) {
+			c.coordinator.Log.Warn().Msg(warning)
+			s.Parent.Warn(warning, warning)
+		}
 	}
 	return s, t
 }

@@ -2,6 +2,7 @@ package mw
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"fmt"
 	"log/slog"
@@ -13,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/coordinator"
 	apiclient "github.com/mwqueue/mw/internal/api/client"
+	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/attempts"
@@ -172,9 +174,10 @@ func Open(cfg ClientConfig) (*Client, error) {
 	return &Client{coordinator: service, tasks: direct, attempts: newAttemptClients(cfg), cluster: connectString(service), log: service.Log}, nil
 }
 
-// warnIfMasked logs a warning if masking has changed a result that the caller reads.
-func (c *Client) warnIfMasked(id string, last task.Attempt) {
+// warnIfMasked logs a warning if masking has changed a result that the caller reads. A handler's attempt gets it too.
+func (c *Client) warnIfMasked(ctx context.Context, id string, last task.Attempt) {
 	if last.ResultMasked {
+		parent.WarnIn(ctx, "masked result", id+": "+attempts.MaskedResultWarning)
 		c.log.Warn().Str("task", id).Msg(attempts.MaskedResultWarning)
 	}
 }

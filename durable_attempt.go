@@ -138,6 +138,9 @@ func durableStep[T any](ctx context.Context, f *durableFunction, name string, po
 		}
 		return o
 	})
+	if err == nil {
+		warnIfInDoubt(ctx, f.attempt.running.Journal(), e.Key)
+	}
 	err = f.errorOf(e, err)
 	// The failure that has cancelled an errgroup must be the group's first error in a replay too.
 	if failure, ok := err.(*StepError); ok && failure.detail.AfterCancel {

@@ -459,6 +459,71 @@ func TestUndeclaredRerunAfterACompensationWarns(t *testing.T) {
 	})
 }
 
+// warnings returns the warnings that the handler's attempt has so far.
+func warnings(ctx context.Context) string {
+	return "<" + parent.From(ctx).(*parent.Attempt).Warnings() + ">"
+}
+
+func TestReplayWarnsAboutARepeatedStepName(t *testing.T) {
+	const doubt = `<the calls of step "upload" got their stored results by position`
+	tests := []struct {
+		name         string
+		first, later []string // the steps of the first attempt and of the replay
+		isOrdered    bool
+		want         string
+	}{
+		{name: "longer loop", first: []string{"upload"}, later: []string{"upload", "upload"}, want: doubt},
+		{name: "shorter loop", first: []string{"upload", "upload"}, later: []string{"upload"}, want: doubt},
+		{name: "loop without stored results", later: []string{"upload", "upload"}, want: "<>"},
+		{name: "distinct names", first: []string{"a", "b"}, later: []string{"b", "a"}, want: "<>"},
+		{name: "fixed order", first: []string{"upload"}, later: []string{"upload", "upload"}, isOrdered: true, want: "<>"},
+	}
+	for _, declaration := range [][]mw.Option{nil, {mw.Durable()}} {
+		synctest.Test(t, func(t *testing.T) {
+			d := &declaredTest{T: t, Queue: mwtest.New(t, nil)}
+			d.start(func(d *declaredTest, ctx context.Context) (string, error) {
+				tt := tests[len(d.logged())]
+				steps := tt.later
+				if mw.FromContext(ctx).Attempt == 1 {
+					steps = tt.first
+				}
+				if tt.isOrdered {
+					ctx = mw.MatchByOrder(ctx)
+				}
+				for _, name := range steps {
+					orPanic(mw.Step(ctx, name, func(context.Context) (bool, error) { return true, nil }))
+				}
+				return warnings(ctx), mw.Sleep(ctx, "nap", time.Second)
+			}, declaration...)
+			for _, tt := range tests {
+				got := orPanic(orPanic(d.kind.Submit(t.Context(), d.Client(), "")).Wait(t.Context()))
+				if !strings.HasPrefix(got, tt.want) {
+					t.Errorf("%s: the warnings are %s, want %s", tt.name, got, tt.want)
+				}
+				d.note(tt.name)
+			}
+		})
+	}
+}
+
+func TestReusedChildrenAreOneWarning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &declaredTest{T: t, Queue: mwtest.New(t, nil)}
+		d.start(func(d *declaredTest, ctx context.Context) (string, error) {
+			for _, arg := range []string{"a", "b", "c"} {
+				orPanic(orPanic(d.child.Submit(ctx, d.Client(), arg)).Wait(ctx))
+			}
+			if mw.FromContext(ctx).Attempt == 1 {
+				return "", errOutage
+			}
+			return warnings(ctx), nil
+		})
+		d.task = orPanic(d.kind.Submit(t.Context(), d.Client(), "", mw.Retry(1, mw.Backoff{})))
+		d.expect("<reused the child task-0000000001 of an earlier attempt, so its result or files may be stale; "+
+			"to run it in every attempt, pass mw.WithoutReuse(ctx) (and 2 more)>", "child a", "child b", "child c")
+	})
+}
+
 func TestWaitingUndeclaredParentsDoNotStopOtherHandlers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &declaredTest{T: t, Queue: mwtest.New(t, nil)}
@@ -487,6 +552,7 @@ func TestLongUndeclaredFunctionOnBothTransports(t *testing.T) {
 			if _, err := mw.Receive[string](ctx, "renew", mw.Forever); err != nil {
 				return "", err
 			}
+			parent.WarnIn(ctx, "test", "the handler's own warning")
 			err := errors.Join(d.step(ctx, "ship", 1), d.step(ctx, "refund", 0))
 			return fmt.Sprint("gone: ", errors.Is(clients[1].Send(ctx, recipient, "order", "second box", ""), mw.ErrNoTask)), err
 		})
@@ -500,7 +566,9 @@ func TestLongUndeclaredFunctionOnBothTransports(t *testing.T) {
 		c.expect("<nil>")(ops.ControlOne(ctx, admin, ops.Remove, task.ID(recipient.ID())))
 		c.expect("<nil>")(clients[0].Send(ctx, sender.ID(), "renew", "yes", ""))
 		c.expect("gone: true <nil>")(sender.Wait(ctx))
-		c.expect(`the failed step "ship" ran again`)(orPanic(admin.Describe(ctx, task.ID(sender.ID()), ops.Lookups{})).Last.Warning)
+		warning := orPanic(admin.Describe(ctx, task.ID(sender.ID()), ops.Lookups{})).Last.Warning
+		c.expect(`the failed step "ship" ran again`)(warning)
+		c.expect("; the handler's own warning")(warning)
 	}
 }
 

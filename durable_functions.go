@@ -56,8 +56,9 @@ func Durable() Option {
 // Step calls a function and stores its result as JSON in the task's journal. If an earlier attempt has stored the
 // step's outcome, Step returns it without calling the function. The ctx parameter must be a handler's context.
 //
-// Steps are matched by name. Calls with the same name are numbered, so concurrent steps need different names. A step
-// runs again if the worker dies before the outcome is stored, so pass [Info].StepKey to the services that it calls.
+// Steps are matched by name. Calls with the same name are numbered, so put a loop's item in the name. A replay that
+// matches such calls adds a warning to its attempt, unless their context is from [MatchByOrder]. A step runs
+// again if the worker dies before the outcome is stored, so pass [Info].StepKey to the services that it calls.
 //
 // In a [Durable] function, a failure is stored too, and returned as a [*StepError]. The step runs again in a later
 // attempt only if nothing was recorded after its failure, or if "mw resume --from" names it. The reference page

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/task"
 )
@@ -20,8 +21,19 @@ func MatchByArguments(ctx context.Context) context.Context {
 
 // MatchByOrder returns a context with which a submit or a send of a [Durable] function gets the next entry of its
 // handler or topic, even if its arguments have changed. The order of the calls must be the same in every replay.
+// A [Step] with this context can repeat its name without a warning.
 func MatchByOrder(ctx context.Context) context.Context {
 	return context.WithValue(ctx, matchKey{}, journal.ByOrder)
+}
+
+// warnIfInDoubt warns if a replay has matched a step only by its position among the steps with its name.
+func warnIfInDoubt(ctx context.Context, run *journal.Run, step journal.Key) {
+	if ctx.Value(matchKey{}) == journal.ByOrder {
+		return
+	}
+	if doubt := run.Doubt(step, ""); doubt != "" {
+		parent.WarnIn(ctx, parent.StepDoubtTopic, doubt+", or pass mw.MatchByOrder(ctx) if the order is fixed")
+	}
 }
 
 // childCall identifies the submit of one or more tasks. The values are the elements of an array.

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"strings"
 
+	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/task"
 )
@@ -15,27 +16,30 @@ import (
 // docs/reference/undeclared-functions.md.
 
 func undeclaredStep[T any](ctx context.Context, name string, run func(context.Context) (T, error)) (zero T, _ error) {
-	j, ctx, err := journalOf(ctx, journal.Key{Kind: journal.Step, Name: name})
+	j, live, err := journalOf(ctx, journal.Key{Kind: journal.Step, Name: name})
 	if err != nil {
 		return zero, err
 	}
-	e, err := j.Begin(ctx, name)
+	e, err := j.Begin(live, name)
+	if err == nil {
+		warnIfInDoubt(ctx, j, e.Key)
+	}
 	if err != nil || e.Done {
 		return decodeEntry[T](e, err)
 	}
 	if e.Failed {
 		return zero, replayedError{newStepError(e)}
 	}
-	result, err := run(stepContext(ctx, e.Key))
+	result, err := run(stepContext(live, e.Key))
 	if err != nil {
-		j.FailWith(e.Key, err.Error(), describeFailure(ctx, err).Detail)
+		j.FailWith(e.Key, err.Error(), describeFailure(live, err).Detail)
 		return zero, err
 	}
 	value, err := json.Marshal(result)
 	if err != nil {
 		return zero, journalError(j.Abort(e.Key, journal.Refusef("result: %v", err)))
 	}
-	return decodeEntry[T](j.Finish(ctx, e.Key, value))
+	return decodeEntry[T](j.Finish(live, e.Key, value))
 }
 
 func undeclaredWait(ctx context.Context, kind, name string, seconds *float64) (journal.Entry, error) {
@@ -64,6 +68,7 @@ func warnIfEnqueued(ctx context.Context) {
 	if kind := a.enqueued.Swap(nil); kind != nil {
 		slog.WarnContext(ctx, "mw: a replay repeats an outbox enqueue outside a step; move the whole transaction into one mw.Step",
 			"task", a.info.ID, "enqueued", *kind)
+		parent.WarnIn(ctx, "outbox", "a replay repeats the outbox enqueue of "+*kind+"; move the whole transaction into one mw.Step")
 	}
 }
 

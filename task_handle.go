@@ -95,7 +95,7 @@ func (t *Task[A, R]) Wait(ctx context.Context) (result R, err error) {
 			Message: r.Last.Error, Stack: string(r.Last.Stderr),
 		}
 	}
-	t.c.warnIfMasked(t.ID(), r.Last)
+	t.c.warnIfMasked(ctx, t.ID(), r.Last)
 	if r.Last, err = ops.LoadResult(ctx, t.c.queueOf(ctx, t.ref), t.ref.ID, r.Last); err == nil {
 		err = decodeResult(t.kind.codec, r.Last, &result)
 	}

@@ -49,10 +49,11 @@ func (w *Worker) runRemote(ctx context.Context, cfg worker.Config, handlers map[
 		Handle: func(ctx context.Context, j *runner.Job) api.JobReport {
 			a := newRemoteAttempt(ctx, j)
 			ctx = parent.WithCredential(ctx, parent.Credential{Token: j.Token, Cluster: w.cfg.Client.cluster})
+			warnIfInputMasked(ctx, j)
 			if err := handlers[j.Handler](context.WithValue(ctx, attemptKey{}, a), a); err != nil {
 				return failureReport(err)
 			}
-			return api.JobReport{Outcome: "done", Result: a.result, Stderr: inputWarnings(j)}
+			return api.JobReport{Outcome: "done", Result: a.result}
 		},
 	}
 	return w.runGracefully(ctx, remote.Run)
@@ -80,14 +81,13 @@ func newRemoteAttempt(ctx context.Context, j *runner.Job) *attempt {
 	return &attempt{info: info, payload: j.Payload, secrets: j.Secrets, labels: j.Labels, maxResult: maxRemoteResult, job: j}
 }
 
-// inputWarnings returns one line for each dependency whose result was changed by masking.
-func inputWarnings(j *runner.Job) (lines []byte) {
+// warnIfInputMasked warns about each dependency whose result was changed by masking.
+func warnIfInputMasked(ctx context.Context, j *runner.Job) {
 	for _, d := range j.After {
 		if d.ResultMasked {
-			lines = fmt.Appendf(lines, "mw: warning: %s\n", attempts.MaskedInputWarning(d.Task))
+			parent.WarnIn(ctx, "masked input", attempts.MaskedInputWarning(d.Task))
 		}
 	}
-	return lines
 }
 
 // failureReport describes a handler's error. The methods of that error may panic.

@@ -3,12 +3,10 @@ package worker
 import (
 	"context"
 	"strconv"
-	"strings"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/store/durable"
-	"github.com/mwqueue/mw/internal/syntax/mask"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -68,13 +66,6 @@ func (a *attempt) recordJournal(cause error, r *task.Attempt) {
 		a.parent.ReopenSteps(journal.Ending{Error: r.Error, ExitCode: strconv.Itoa(r.Exit), Stopped: cause != nil || r.Signal != ""})
 	}
 	state := a.parent.JournalState()
-	if state.Masked {
-		const warning = "a step's result contained the value of a secret, which was replaced with " + mask.Replacement
-		r.Warning = strings.TrimSuffix(warning+"; "+r.Warning, "; ")
-	}
-	if state.Warning != "" {
-		r.Warning = strings.TrimSuffix(state.Warning+"; "+r.Warning, "; ")
-	}
 	if state.Halt == nil && state.Cancelled && cause == nil { // A script has finished its compensation.
 		r.Outcome = task.OutcomeCancelled
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -286,6 +287,7 @@ func (w *Worker) execute(ctx context.Context, a *attempt) (task.Attempt, error) 
 	if err = w.excuseTimeout(live, &r, err); err != nil {
 		return r, err
 	}
+	r.Warning = strings.Trim(a.mask.Excerpt(a.parent.Warnings())+"; "+r.Warning, "; ")
 	attempts.MaskRecord(a.mask, &r)
 	a.warnIfUnshared(&r)
 	a.warnIfInputMasked(&r)

@@ -162,10 +162,11 @@ func (j *Job) run(ctx context.Context) api.JobReport {
 		outcomes := map[error]string{ErrTimedOut: overdue, ErrCancelled: "cancelled", ErrStopping: "interrupted", ErrLost: "interrupted"}
 		r.Outcome, r.Permanent, r.RetryAfter, r.Awaits = outcomes[cause], false, 0, ""
 	}
+	warning := attempt.Warnings()
 	if j.Durable {
-		r.Warning = state.Warning
-	} else if state.Warning != "" { // An older master rejects the field.
-		r.Stderr = append(r.Stderr, "mw: warning: "+state.Warning+"\n"...)
+		r.Warning = warning
+	} else if warning != "" { // An older master rejects the field.
+		r.Stderr = append(r.Stderr, "mw: warning: "+warning+"\n"...)
 	}
 	r.Progressed = state.Progressed
 	r.Took = api.Duration(time.Since(started))

@@ -23,6 +23,7 @@ type request struct {
 
 	Lend    *bool    `json:"lend,omitempty"`
 	Digests []string `json:"digests,omitempty"`
+	Warning *warning `json:"warning,omitempty"`
 }
 
 const (
@@ -121,6 +122,9 @@ func (s *server) respond(line []byte) error {
 	}
 	if r.Lend != nil {
 		s.setLending(*r.Lend)
+	}
+	if r.Warning != nil {
+		s.attempt.Warn(r.Warning.Topic, r.Warning.Text)
 	}
 	adoption, err := s.attempt.Adopt(s.attempt.lifetime(), r.Digests)
 	if err != nil {

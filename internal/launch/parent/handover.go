@@ -3,6 +3,7 @@ package parent
 import (
 	"maps"
 	"net"
+	"slices"
 
 	"github.com/google/uuid"
 
@@ -15,7 +16,8 @@ type State struct {
 	Counts map[uuid.UUID]int
 	Conns  []savedConn
 
-	Journal journal.State
+	Journal  journal.State
+	Warnings []warning
 }
 
 type savedConn struct {
@@ -37,12 +39,13 @@ func (a *Attempt) Save(h *handover.Handover) (state State, ok bool) {
 		state.Conns = append(state.Conns, savedConn{h.Add(s.conn), s.unread, s.reclaim != nil, s.inStep})
 	}
 	state.Counts, state.Journal = maps.Clone(a.counts), a.durable.run.State()
+	state.Warnings = slices.Clone(a.warnings)
 	return state, true
 }
 
 // Restore continues a new attempt from the result of [Attempt.Save].
 func (a *Attempt) Restore(state State) error {
-	a.counts = state.Counts
+	a.counts, a.warnings = state.Counts, state.Warnings
 	if len(state.Journal.Counts) > 0 || state.Journal.Halt != nil {
 		a.Journal().Restore(state.Journal)
 	}

@@ -121,6 +121,9 @@ type JournalAnswer struct {
 	Origin string // set for a declared script; see [journal.Listing].Origin
 }
 
+// StepDoubtTopic is the topic of the warnings from [journal.Run.Doubt].
+const StepDoubtTopic = "step of another item"
+
 // journalPrefix starts the line of a JournalCall, which may be as long as maxJournalCall.
 const (
 	journalPrefix  = `{"journal":`
@@ -153,6 +156,11 @@ func (s *server) answer(c *JournalCall) JournalAnswer {
 		run.Fail(c.Key, c.Error)
 	default:
 		e, err = run.FinishCommand(ctx, c.Key, c.Value, digest)
+	}
+	if c.Kind == journal.Step && c.N == 0 && err == nil {
+		if doubt := run.Doubt(e.Key, digest); doubt != "" {
+			a.Warn(StepDoubtTopic, doubt)
+		}
 	}
 	halt, halted := errors.AsType[*journal.Halt](err)
 	isRetried := f != nil && c.Kind == journal.Step && !c.ReadsPipe && !e.IsFinal()

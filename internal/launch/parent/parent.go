@@ -26,6 +26,9 @@ type Parent interface {
 
 	// Adopt returns an idempotency key for each digest of a new child or message.
 	Adopt(ctx context.Context, digests []string) (Adoption, error)
+
+	// Warn adds a warning to the attempt's record, where "mw status" shows it. Only a topic's first text is kept.
+	Warn(topic, text string)
 }
 
 // An Adoption describes the parent to its new children.
@@ -92,6 +95,8 @@ type Attempt struct {
 	counts  map[uuid.UUID]int // the number of children with each digest
 	conns   map[*server]bool
 	durable durableState
+
+	warnings []warning
 }
 
 // NewAttempt returns the state of an attempt. The caller must call End.

@@ -55,6 +55,12 @@ type Submitter[R any] struct {
 const unverifiedWarning = "this task has a verified owner but submits without a token, so its child gets shared secrets " +
 	"instead of private secrets; serve the API to this worker with \"mw master --api-listen\", and submit the parent again"
 
+// ReuseWarning returns the arguments of [parent.Parent.Warn] for a reused child. The remedy disables the reuse.
+func ReuseWarning(child task.ID, remedy string) (topic, text string) {
+	return "reused child", fmt.Sprintf("reused the child %s of an earlier attempt, so its result or files may be stale; "+
+		"to run it in every attempt, %s", child, remedy)
+}
+
 // Submit submits one task, array or workflow with the given function. For an array, e holds its elements.
 func (c Submitter[R]) Submit(ctx context.Context, spec task.Spec, e submit.Elements, create func(task.Spec) (R, error)) (ref R, err error) {
 	if c.Parent == nil {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mwqueue/mw/internal/syntax/mask"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/task"
 )
@@ -65,6 +66,17 @@ type State struct {
 	Progressed bool   // a declared function has completed a new entry, so its retries count from zero
 	Declared   bool   // see [Run.Declare]
 	Cancelled  bool   // a wait has delivered the cancellation of the task
+}
+
+// Warnings returns the warnings for the attempt's record.
+func (s State) Warnings() (texts []string) {
+	if s.Warning != "" {
+		texts = append(texts, s.Warning)
+	}
+	if s.Masked {
+		texts = append(texts, "a step's result contained the value of a secret, which was replaced with "+mask.Replacement)
+	}
+	return texts
 }
 
 // A Run is the journal's state in one attempt. It is safe for concurrent use. Steps and waits return no errors

@@ -51,10 +51,12 @@ func childrenOf[R any](q parentQueue, refOf func(R) ops.Ref) children.Submitter[
 		Unverified: func(warning string) {
 			if _, direct := q.Queue.(ops.Direct); direct {
 				console.Notef("warning: %s", warning)
+				q.parent.Warn(warning, warning)
 			}
 		},
 		Reused: func(id task.ID) {
 			console.Notef("reusing %s, which an earlier attempt of this task submitted; to run the command again, set MW_NO_REUSE=1", id)
+			q.parent.Warn(children.ReuseWarning(id, "set MW_NO_REUSE=1"))
 		},
 	}
 }
