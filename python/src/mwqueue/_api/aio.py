@@ -10,6 +10,7 @@ from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
 from concurrent.futures import Future
 from typing import Any, ParamSpec, TypeVar
 
+from .._context.helper_threads import to_thread
 from .._replay.declared.journal import recording
 
 P = ParamSpec("P")
@@ -25,7 +26,7 @@ def in_thread(method: Callable[P, T], is_recorded: bool = False) -> Callable[P, 
     async def call(*args: P.args, **kwargs: P.kwargs) -> T:
         if is_recorded and recording():
             return method(*args, **kwargs)
-        return await asyncio.to_thread(method, *args, **kwargs)
+        return await to_thread(method, *args, **kwargs)
 
     call.__doc__ = f"Like `{method.__name__}`, for asyncio."
     return call

@@ -13,6 +13,7 @@ from typing import Any, Self, TypeVar, Unpack, cast, overload
 from .._base.config import attempt_login, find_login
 from .._base.http import Document
 from .._base.options import CommandOptions, Options, to_fields
+from .._context.helper_threads import to_thread
 from .._context.parent import acting_parent, current_parent
 from .._context.registry import resolve_names
 from .._remote.backend import Backend, HTTPBackend
@@ -131,7 +132,7 @@ class Client:
             entry = await arun(journal, children.submit, self._backend, [request])
             return self._handle(children.refs_in(journal, entry, 1)[0], decoder)
         if (parent := current_parent()) and not parent.is_first_attempt:  # Looking up earlier children blocks.
-            return await asyncio.to_thread(self._submit, request, decoder)
+            return await to_thread(self._submit, request, decoder)
         return self._handle(await asyncio.wrap_future(self._backend.submit([request])[0]), decoder)
 
     def _handle(self, ref: Document, decoder: Decoder[T]) -> Handle[T]:

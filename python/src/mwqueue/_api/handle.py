@@ -19,6 +19,7 @@ from urllib.parse import quote
 from .._base.errors import APIError, Error, NotFound, ResultError, TaskError, Unavailable
 from .._base.http import Backoff, Document, Interrupted, within
 from .._base.warnings import warn_masked
+from .._context.helper_threads import to_thread
 from .._context.job import running_job
 from .._context.journal import check_name
 from .._context.parent import current_parent, lend_slot, lending, reuses_children
@@ -175,18 +176,18 @@ class Handle(Generic[R]):
         if journal := self._recording():
             return self._recorded_result(journal, await timeouts.aoutcome(journal, self, timeout))
         if self._outcome is None and timeout is not None and timeout <= 0:
-            return await asyncio.to_thread(self.result, timeout)
+            return await to_thread(self.result, timeout)
         with within(timeout):
             if self._outcome is None:
                 if (parent := current_parent()) and parent.order_key:
-                    await asyncio.to_thread(self._check_order)
+                    await to_thread(self._check_order)
                 with lend_slot():
                     finished = asyncio.wrap_future(self._backend.watch([self._ref])[0])
                     try:
                         self._outcome = await asyncio.wait_for(finished, timeout)
                     except TimeoutError:
                         raise timeouts.not_finished(self.id, timeout) from None
-            return await asyncio.to_thread(self.result) if self._result_needs_requests() else self.result()
+            return await to_thread(self.result) if self._result_needs_requests() else self.result()
 
     def _result_needs_requests(self) -> bool:
         return "result_bytes" in self._wait(None).get("last", {})

@@ -5,14 +5,17 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import contextvars
+import functools
 import threading
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Executor, Future, ThreadPoolExecutor
 
 from .._base.fork import PerProcess
 from .._base.http import Document
 from .._context.attempt_tasks import TrackingExecutor
+from .._context.helper_threads import awaiting_thread
 from .._running.attempt import Attempt
+from .database_thread import WaitingThread, as_sync_caller, database_thread_of, use_database_thread
 
 
 class _Loops:
@@ -67,15 +70,37 @@ def is_on_task_loop() -> bool:
 
 def run_attempt(attempt: Attempt) -> Document:
     """Run an attempt, and wait for its report."""
-    loops, callers_loop = _loops.get(), _running_loop()
-    if not attempt.is_async and not callers_loop:
+    callers_loop = _running_loop()
+    loop_thread = threading.current_thread() if callers_loop else awaiting_thread.get()
+    if not attempt.is_async and not loop_thread:
         return attempt.run()  # The calling thread has the test's database transaction.
-    with loops.blocking(callers_loop):
-        if not attempt.is_async:  # A plain function may call asyncio.run, or use Django's ORM.
-            with ThreadPoolExecutor(1) as thread:
-                return thread.submit(contextvars.copy_context().run, attempt.run).result()
-        report = contextvars.Context().run(asyncio.run_coroutine_threadsafe, attempt.arun(), loops.available())
-        try:
-            return report.result()
-        finally:
-            report.cancel()  # after Ctrl-C
+    with _loops.get().blocking(callers_loop):
+        if not loop_thread:
+            this_thread = WaitingThread()
+            with _started(attempt, this_thread) as report:
+                this_thread.serve_until(report)
+                return report.result()
+        database_thread = database_thread_of(loop_thread)
+        if attempt.is_async:
+            with _started(attempt, database_thread) as report:
+                return report.result()
+        context, call = contextvars.copy_context(), functools.partial(as_sync_caller, attempt.run)
+        if database_thread:
+            return database_thread.submit(context.run, call).result()
+        if not callers_loop:
+            return context.run(call)
+        with ThreadPoolExecutor(1) as thread:  # A plain function may call asyncio.run, or use Django's ORM.
+            return thread.submit(context.run, call).result()
+
+
+@contextlib.contextmanager
+def _started(attempt: Attempt, database_thread: Executor | None) -> Iterator[Future[Document]]:
+    """Start an async attempt, and provide the future of its report."""
+    context = contextvars.Context()
+    if database_thread:
+        context.run(use_database_thread, database_thread)
+    report = context.run(asyncio.run_coroutine_threadsafe, attempt.arun(), _loops.get().available())
+    try:
+        yield report
+    finally:
+        report.cancel()  # after Ctrl-C

@@ -11,6 +11,7 @@ from typing import TypeVar
 from .._api.client import Client, installed_client, set_default_client
 from .._api.handle import Decoder, Handle
 from .._base.http import Document
+from .._context.helper_threads import to_thread
 from .._context.job import Job, running_job
 from .._replay.declared.journal import recording_effects
 from .backend import InlineBackend
@@ -31,7 +32,7 @@ class _InlineClient(Client):
             return await super()._asubmit(request, decoder)
         # The child needs the event loop, because it may share a connection pool with its parent.
         async with self._turns.setdefault(job, asyncio.Lock()):
-            return await asyncio.to_thread(self._submit, request, decoder)
+            return await to_thread(self._submit, request, decoder)
 
 
 def is_inline() -> bool:

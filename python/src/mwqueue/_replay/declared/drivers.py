@@ -16,6 +16,7 @@ from typing import Any, Concatenate, NoReturn, ParamSpec, Protocol, TypeVar
 
 from ..._base.http import Document
 from ..._context.attempt_tasks import has_other_tasks, note_journal_call
+from ..._context.helper_threads import to_thread
 from ..._context.journal import block_on
 from .journal import DeclaredJournal
 
@@ -115,7 +116,7 @@ class _AsyncDriver:
         return self.journal.accept(await asyncio.wrap_future(request))
 
     async def call(self, function: Callable[[], T]) -> T:
-        return await asyncio.to_thread(function)
+        return await to_thread(function)
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
