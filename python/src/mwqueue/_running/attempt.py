@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from .._base.errors import Cancelled, Permanent, Retry, Snooze
+from .._base.exception_groups import deciding_error, members
 from .._base.http import Document
 from .._base.options import format_duration
 from .._context.attempt_tasks import AttemptTasks
@@ -127,7 +128,7 @@ class Attempt:
             with journal.function_scope():
                 return await self._handler.call(self._job)
         except Exception as error:
-            has_failed = not isinstance(error, Snooze)
+            has_failed = not all(isinstance(each, Snooze) for each in members(error))
             raise
         finally:
             journal.is_closed = True
@@ -194,19 +195,20 @@ class Attempt:
         """Return the report for an exception."""
         if self._journal.report:
             return self._report(**self._journal.report)
-        if self._journal.is_cancelled and isinstance(error, Cancelled | Snooze):
+        if self._journal.is_cancelled and all(isinstance(each, Cancelled | Snooze) for each in members(error)):
             return self._report(outcome="cancelled")
-        if isinstance(error, Snooze):
-            return self._report(outcome="snoozed", retry_after=format_duration(error.after))
+        decider = deciding_error(error, self._handler.retry_on)
+        if isinstance(decider, Snooze):
+            return self._report(outcome="snoozed", retry_after=format_duration(decider.after))
         message, traceback = describe_exception(error)
         self.error = error
         self.output.write("stderr", traceback)
         if self._journal.is_cancelled:  # The cleanup has failed.
             return self._report(outcome="cancelled", error=self.output.sanitize(message))
         fields = self._failure_fields
-        if isinstance(error, Retry):
-            fields["retry_after"] = format_duration(error.after)
-        elif isinstance(error, Permanent) or not isinstance(error, self._handler.retry_on):
+        if isinstance(decider, Retry):
+            fields["retry_after"] = format_duration(decider.after)
+        elif isinstance(decider, Permanent) or not isinstance(decider, self._handler.retry_on):
             fields["permanent"] = True
         return self._report(outcome="failed", error=self.output.sanitize(message), **fields)
 
@@ -215,4 +217,5 @@ class Attempt:
         parent = self._job._parent
         if warning := self._journal.warning or (parent and parent.warning):
             fields["warning"] = warning
-        return {**self.output.close(), **fields, "took": format_duration(time.perf_counter() - self._started)}
+        took = max(0.0, time.perf_counter() - self._started)  # A test can move the clock back.
+        return {**self.output.close(), **fields, "took": format_duration(took)}

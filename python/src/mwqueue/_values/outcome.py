@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 import os
 import re
@@ -10,6 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from .._base.errors import RemoteTraceback, ResultError, TaskCancelled, TaskError, TaskFailed, TaskTimedOut
+from .._base.exception_groups import members
 from .classes import Classes, declared_by
 from .codec import decode, wire_bytes
 from .released import decode_stored, to_annotated
@@ -18,6 +20,7 @@ from .results import needs_restoring, restore_result
 _PACKAGE = os.path.dirname(os.path.dirname(__file__)) + os.sep
 _SEPARATOR = "--- the task raised an exception ---\n"
 _MAX_MESSAGE = 1000  # The server keeps only the end of stderr, and the frames must fit too.
+_MAX_MEMBERS = 3  # of an exception group, in its message
 _ERROR = re.compile(r"([\w.<>]+): (.*)", re.DOTALL)
 _CLASSES = {"timed_out": TaskTimedOut, "expired": TaskTimedOut, "cancelled": TaskCancelled, "skipped": TaskCancelled}
 
@@ -28,7 +31,15 @@ def describe_exception(error: BaseException) -> tuple[str, str]:
     while len(details.stack) > 1 and details.stack[0].filename.startswith(_PACKAGE):
         del details.stack[0]
     text = "".join(part if len(part) <= _MAX_MESSAGE else part[:_MAX_MESSAGE] + "…\n" for part in details.format())
-    return f"{class_name(error)}: {str(details)[:_MAX_MESSAGE]}", _SEPARATOR + text
+    message = str(details)
+    if isinstance(error, BaseExceptionGroup):
+        message += ": " + "; ".join(map(_summary, itertools.islice(members(error), _MAX_MEMBERS)))
+    return f"{class_name(error)}: {message[:_MAX_MESSAGE]}", _SEPARATOR + text
+
+
+def _summary(error: BaseException) -> str:
+    message = str(traceback.TracebackException.from_exception(error, limit=0))  # It tolerates a broken __str__.
+    return f"{class_name(error)}: {message}" if message else class_name(error)
 
 
 def class_name(error: BaseException) -> str:

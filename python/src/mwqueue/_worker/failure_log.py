@@ -8,6 +8,7 @@ import logging
 import traceback
 
 from .._base.errors import Retry, Stopped
+from .._base.exception_groups import members
 from .._base.http import Document
 from .._context.job import running_job
 from .._context.monitoring import FailedAttempt, failure_observers
@@ -34,7 +35,8 @@ class FailureLog:
         if error is None or (attempt.is_stopping and isinstance(error, Stopped | asyncio.CancelledError)):
             return
         text = f"failed: {report['error']}"
-        is_planned = isinstance(error, Retry) and job["attempt"] <= job.get("retries", 0)
+        is_retry = all(isinstance(each, Retry) for each in members(error))
+        is_planned = is_retry and job["attempt"] <= job.get("retries", 0)
         if job.get("secrets"):  # Error trackers would upload the exception's text and local variables unmasked.
             text += "\n" + attempt.output.sanitize("".join(traceback.format_exception(error))).rstrip()
             error = None

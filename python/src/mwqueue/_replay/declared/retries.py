@@ -11,6 +11,7 @@ from datetime import timedelta
 from typing import Any, TypeVar, cast
 
 from ..._base.errors import Permanent, Retry, Snooze
+from ..._base.exception_groups import deciding_error
 from ..._base.options import to_seconds
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -28,11 +29,12 @@ class RetryPolicy:
 
     def delay(self, error: Exception, failures: int) -> float | None:
         """Return the seconds until the next try, or None if the failure is final."""
-        if failures > self.retries or isinstance(error, Permanent | Snooze):
+        decider = deciding_error(error, self.retry_on)
+        if failures > self.retries or isinstance(decider, Permanent | Snooze):
             return None
-        if isinstance(error, Retry):
-            return error.after
-        if not isinstance(error, self.retry_on):
+        if isinstance(decider, Retry):
+            return decider.after
+        if not isinstance(decider, self.retry_on):
             return None
         return min(self.longest, self.first * 2.0 ** min(failures - 1, 60)) * random.uniform(0.75, 1)
 

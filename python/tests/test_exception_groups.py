@@ -1,0 +1,78 @@
+"""The exceptions in a group, such as that of `asyncio.TaskGroup`, have the same effect as they have alone."""
+
+import asyncio
+
+import pytest
+
+import mwqueue as mw
+from mwqueue._base.exception_groups import deciding_error
+
+ERRORS = {
+    "permanent": mw.Permanent("declined"),
+    "outage": ConnectionError(),
+    "bug": KeyError(1),
+    "retry": mw.Retry(after=1),
+    "later": mw.Retry(after=60),
+    "snooze": mw.Snooze(1),
+}
+runs = []
+
+
+async def fail_once(names):
+    async def fail(name):
+        raise ERRORS[name]
+
+    runs.append(names)
+    if len(runs) == 1:
+        async with asyncio.TaskGroup() as group:
+            for name in names:
+                group.create_task(fail(name))
+
+
+@mw.task(retries=1, retry_on=ConnectionError)
+async def selective(names):
+    await fail_once(names)
+
+
+@mw.task(durable=True)
+async def in_step(names):
+    await mw.astep("fail", mw.retrying(1, retry_on=ConnectionError)(fail_once), names)
+
+
+@pytest.fixture(autouse=True)
+def no_runs():
+    runs.clear()
+
+
+@pytest.mark.parametrize("task", [selective, in_step], ids=["task", "step"])
+@pytest.mark.parametrize(
+    ("names", "count"), [("outage", 2), ("retry", 2), ("bug", 1), ("outage bug", 1), ("outage permanent", 1)]
+)
+def test_retries(mw_inline, task, names, count):
+    error = task.submit(names.split()).exception()
+    assert (len(runs), error is None) == (count, count == 2)
+
+
+def test_a_snooze_uses_no_retry(mw_inline):
+    assert selective.options(retries=0).submit(["snooze"]).result() is None
+
+
+def test_the_message_names_the_members(mw_inline):
+    error = selective.submit(["permanent", "outage"]).exception()
+    assert error.remote_type == "ExceptionGroup"
+    assert error.remote_message.endswith("(2 sub-exceptions): mwqueue.Permanent: declined; ConnectionError")
+
+
+@pytest.mark.parametrize(
+    ("names", "retry_on", "decider"),
+    [
+        ("outage permanent", BaseException, "permanent"),
+        ("later bug", ConnectionError, "bug"),
+        ("outage retry later", BaseException, "later"),
+        ("snooze outage", ConnectionError, "outage"),
+        ("bug", ExceptionGroup, "group"),
+    ],
+)
+def test_precedence_in_nested_groups(names, retry_on, decider):
+    group = ExceptionGroup("outer", [ExceptionGroup("inner", [ERRORS[name]]) for name in names.split()])
+    assert deciding_error(group, retry_on) is ERRORS.get(decider, group)
