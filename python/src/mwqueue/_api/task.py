@@ -124,8 +124,8 @@ class Task(Generic[P, R]):
             return self._own_fields
         return {**self._own_fields, "handler": HandlerName.of(self._definition)}
 
-    @property
     def _target(self) -> Client:
+        """Return the client. This is not a property, because tools such as `mock.create_autospec` read those."""
         return self._client or default_client()
 
     @functools.cached_property
@@ -145,12 +145,12 @@ class Task(Generic[P, R]):
     def submit(self, /, *args: P.args, **kwargs: P.kwargs) -> Handle[R]:
         """Submit a call. When this method returns, the task is stored durably."""
         request = self.prepare(*args, **kwargs)._request
-        return self._target._submit(request, self._decoder)
+        return self._target()._submit(request, self._decoder)
 
     async def asubmit(self, /, *args: P.args, **kwargs: P.kwargs) -> Handle[R]:
         """Like `submit`, for asyncio."""
         request = self.prepare(*args, **kwargs)._request
-        return await self._target._asubmit(request, self._decoder)
+        return await self._target()._asubmit(request, self._decoder)
 
     def map(self, values: Iterable[Any], /, *more: Iterable[Any], **kwargs: Any) -> ArrayHandle[R]:
         """Submit one job array that calls the function once per value.
@@ -162,7 +162,7 @@ class Task(Generic[P, R]):
         payloads = [
             self._signature.to_payload(args, kwargs, has_key=has_key) for args in zip(values, *more, strict=True)
         ]
-        return self._target._submit_array(self._fields, payloads, self._decoder)
+        return self._target()._submit_array(self._fields, payloads, self._decoder)
 
     async def amap(self, values: Iterable[Any], /, *more: Iterable[Any], **kwargs: Any) -> ArrayHandle[R]:
         """Like `map`, for asyncio."""
@@ -170,7 +170,7 @@ class Task(Generic[P, R]):
 
     def attach(self, task_id: str | int) -> Handle[R]:
         """Return the handle of an earlier call of this function. It makes no request."""
-        return Handle(self._target._backend, task_ref(task_id), self._decoder)
+        return Handle(self._target()._backend, task_ref(task_id), self._decoder)
 
     def _run(self, job: Job) -> Any:
         args, kwargs = self._signature.from_payload(job)

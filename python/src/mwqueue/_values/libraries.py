@@ -1,4 +1,4 @@
-"""The values of pydantic, SQLModel, numpy, pandas and Django. Only decoding imports a library."""
+"""The values of pydantic, SQLModel, numpy, pandas, freezegun and Django. Only decoding imports a library."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import functools
 import importlib
 import re
 import sys
-from datetime import datetime, timedelta, timezone
+from datetime import date, datetime, timedelta, timezone
 from typing import Any
 from zoneinfo import ZoneInfo
 
@@ -132,6 +132,16 @@ def numpy_from_state(code: str, item: Any) -> Any:
         raise ValueError(f"unknown numpy type {code!r:.80}; upgrade mwqueue")
     numpy = importlib.import_module("numpy")
     return numpy.dtype(code).type(item) if len(code) == 1 else numpy.int64(item).view(code)
+
+
+def unpatched(cls: type) -> type:
+    """Return the real `date` or `datetime` for a class that replaces it in a test, and any other class unchanged.
+
+    freezegun rebinds these names in every module, including this one, and its values outlive the frozen block.
+    """
+    if cls is date or cls is datetime or cls.__module__ == "freezegun.api":
+        return next((base for base in cls.__mro__ if base.__module__ == "datetime"), cls)
+    return cls
 
 
 def is_pandas_time(cls: type) -> bool:

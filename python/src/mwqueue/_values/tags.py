@@ -46,6 +46,7 @@ from .libraries import (
     numpy_state,
     pandas_from_state,
     pandas_state,
+    unpatched,
 )
 
 Tagged = tuple[Any, Any]
@@ -54,7 +55,7 @@ Tagged = tuple[Any, Any]
 _SCALARS: dict[str, type] = {
     "bytes": bytes,
     "bytearray": bytearray,
-    "date": date,
+    "date": unpatched(date),
     "decimal": Decimal,
     "uuid": UUID,
     "path": type(Path()),
@@ -137,7 +138,7 @@ class Tagger:
         return pairs, ["pairs", pair_tags]
 
     def _standard(self, value: Any) -> Tagged | None:
-        cls = type(value)
+        cls = unpatched(type(value))
         name = _NAMES.get(cls)
         if name in _SCALARS:
             return to_json(value), name
@@ -161,7 +162,7 @@ class Tagger:
             return list(value), ["range", value.start, value.stop, value.step]
         if cls is timedelta:
             return value.total_seconds(), ["timedelta", value.days, value.seconds, value.microseconds]
-        if cls is datetime or cls is time:
+        if cls is time or cls is unpatched(datetime):
             zone: Any = value.tzinfo.key if isinstance(value.tzinfo, ZoneInfo) else None
             if type(value.tzinfo) is timezone and value.tzname() != timezone(value.utcoffset()).tzname(None):
                 zone = [value.tzname()]
