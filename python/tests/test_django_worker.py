@@ -7,6 +7,8 @@ import sys
 import pytest
 from support import PATIENCE, REPOSITORY, run
 
+import mwqueue as mw
+
 SETTINGS = """
 INSTALLED_APPS = ["store"]
 DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": __file__ + ".db"}}
@@ -172,3 +174,24 @@ def test_worker_of_a_test_never_opens_a_real_database(mw_client, queue, tmp_path
     env = os.environ | {"PYTHONPATH": str(REPOSITORY / "python/src"), "QUEUE": queue}
     run(sys.executable, "-m", "django", "test", "--settings=store_settings", cwd=tmp_path, env=env)
     assert list(tmp_path.glob("*real.db")) == []
+
+
+def test_a_module_with_models_needs_the_flag(mw_dev, tmp_path, monkeypatch):
+    (tmp_path / "unready.py").write_text("from django.db import models\nclass Order(models.Model): pass")
+    (tmp_path / "unready_settings.py").write_text("INSTALLED_APPS = []")
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.setenv("DJANGO_SETTINGS_MODULE", "unready_settings")
+    with pytest.raises(mw.Error, match="hint: add --django"):
+        mw_dev.worker("unready", "-c1")
+
+
+def test_log_times_ignore_the_time_zone_of_the_project():
+    """Django applies TIME_ZONE by setting TZ in the process."""
+    program = """
+import logging
+from mwqueue._worker.settings import Settings, configure_logging
+configure_logging(Settings([], "name", 1))
+print(logging.root.handlers[0].format(logging.makeLogRecord({"created": 0, "msecs": 0})))
+"""
+    env = os.environ | {"PYTHONPATH": str(REPOSITORY / "python/src"), "TZ": "CST6"}
+    assert run(sys.executable, "-c", program, env=env).startswith("1970-01-01 00:00:00,000+0000 ")

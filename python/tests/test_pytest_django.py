@@ -25,10 +25,18 @@ from store.models import Order
 @mw.task
 def pay(order_id):
     Order.objects.filter(id=order_id).update(is_paid=True)
+
+@mw.task
+async def apay(order_id):
+    await Order.objects.filter(id=order_id).aupdate(is_paid=True)
 """,
     "test_store.py": """
 from store.models import Order
-from store.tasks import pay
+from store.tasks import apay, pay
+
+def test_inline(db, mw_inline):
+    apay.submit(Order.objects.create().id).result()
+    assert Order.objects.get().is_paid
 
 def test_pay(transactional_db, mw_worker):
     mw_worker("--django", "-c1")
@@ -67,7 +75,7 @@ def test_unblocked_without_request(mw_worker, django_db_blocker):
 
 @pytest.mark.django_db(transaction=True, databases=["default"])
 def test_marker(mw_worker):
-    mw_worker("--django", "-c1")
+    mw_worker("store.tasks", "-c1")
     pay.submit(1).result()
 """,
 }

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import asyncio
-import logging
 import os
 import re
 import socket
@@ -15,7 +14,7 @@ from ._base.config import find_login
 from ._base.errors import APIError, Error
 from ._base.http import Transport
 from ._worker import reload
-from ._worker.settings import LOG_FORMAT, Settings, WorkerError
+from ._worker.settings import Settings, WorkerError, configure_logging
 from ._worker.supervisor import Supervisor
 
 
@@ -110,7 +109,7 @@ def main() -> None:
     flags["has_task_token"] = bool(os.environ.get("MW_WORKER_TOKEN") and os.environ.get("MW_TOKEN"))
     os.environ.pop("MW_ATTEMPT_TOKEN", None)  # If this worker is itself a task, its jobs must not act as that task.
     settings = Settings(**flags, queues=queues, labels=labels, offers=offers)
-    logging.basicConfig(level=settings.log_level, format=LOG_FORMAT)
+    configure_logging(settings)
 
     async def serve(transport: Transport) -> None:
         await Supervisor(settings, transport).run()

@@ -15,7 +15,6 @@ import ctypes
 import importlib
 import itertools
 import json
-import logging
 import os
 import resource
 import signal
@@ -37,10 +36,11 @@ from .._context.parent import Parent, set_process_parent
 from .._context.registry import check_one_instance_per_name
 from .._running import empty_list, pickled
 from .._running.attempt import Attempt
+from .._values.outcome import class_name
 from . import django_test_settings
 from .failure_log import FailureLog
 from .flush import flush
-from .settings import LOG_FORMAT, Settings
+from .settings import Settings, configure_logging
 from .sigterm import SigtermMonitor
 from .thread_calls import ThreadCalls
 from .watchdog import kill_tree
@@ -278,9 +278,11 @@ def _raise_in_thread(thread_id: int, kind: type[BaseException] | None) -> None:
 
 
 def _load(settings: Settings) -> None:
-    django_test_settings.apply()
+    is_for_django_test = django_test_settings.apply()
     if settings.django:
         importlib.import_module("mwqueue._worker.django_setup").setup_worker()
+    elif is_for_django_test:  # As in the test's own process, the modules can import models.
+        importlib.import_module("django").setup()
     for module in settings.modules:
         importlib.import_module(module)
         django_test_settings.apply()  # if the module has configured Django
@@ -291,6 +293,15 @@ def _load(settings: Settings) -> None:
         handlers.pop(pickled.HANDLER, None)
     if handlers:
         empty_list.register()
+
+
+def _describe_load_failure(error: BaseException, settings: Settings) -> str:
+    if isinstance(error, ModuleNotFoundError) and error.name in settings.modules:
+        return f"{error} in {os.getcwd()} or PYTHONPATH"
+    text = "".join(traceback.format_exception(error))
+    if class_name(error) == "django.core.exceptions.AppRegistryNotReady" and not settings.django:
+        text += "mwqueue: hint: add --django, which sets up Django before it imports the modules"
+    return text
 
 
 def main() -> None:
@@ -307,10 +318,9 @@ def main() -> None:
     try:
         _load(settings)
     except (Exception, SystemExit) as error:
-        is_missing = isinstance(error, ModuleNotFoundError) and error.name in settings.modules
-        channel.send(fatal=f"{error} in {os.getcwd()} or PYTHONPATH" if is_missing else traceback.format_exc())
+        channel.send(fatal=_describe_load_failure(error, settings))
         return
-    logging.basicConfig(level=settings.log_level, format=LOG_FORMAT)  # unless the modules have configured logging
+    configure_logging(settings)  # unless the modules have configured logging
     channel.sigterm.install()  # The modules may have set a handler, but only the supervisor may stop jobs.
     runner = _SerialRunner(channel) if settings.pool == "process" else _ConcurrentRunner(channel)
     channel.send(ready=sorted(handlers), has_flushers=bool(flushers))

@@ -67,16 +67,16 @@ def _is_declared_by_test_case(connection: Any) -> bool:
     return False
 
 
-def apply() -> None:
-    """Switch a worker's child process to the settings of the test that has started it, if there is such a test."""
+def apply() -> bool:
+    """Switch a worker's child process to the settings of the test that has started it, and report whether it did."""
     if _VARIABLE not in os.environ:
-        return
+        return False
     from django.conf import settings
     from django.db import connections
     from django.db.backends.signals import connection_created
 
     if not (settings.configured or os.environ.get("DJANGO_SETTINGS_MODULE")):
-        return  # A task module may still call settings.configure.
+        return False  # A task module may still call settings.configure.
     test = json.loads(os.environ.pop(_VARIABLE))
     settings.EMAIL_BACKEND = test["email"]
     refusals = {}
@@ -99,6 +99,7 @@ def apply() -> None:
             connection.execute_wrappers.append(refuse)
 
     connection_created.connect(refuse_queries, weak=False)
+    return True
 
 
 def _is_real(address: dict[str, Any], configured: dict[str, Any]) -> bool:

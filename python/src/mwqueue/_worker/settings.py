@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import logging
+import time
 from dataclasses import dataclass, field
 
 
@@ -27,7 +29,13 @@ class Settings:
     has_task_token: bool = False  # MW_TOKEN is for the tasks, because the worker has MW_WORKER_TOKEN
 
 
-LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
+def configure_logging(settings: Settings) -> None:
+    """Log to stderr, unless logging is configured. Times are in UTC, because Django changes a child's time zone."""
+    formatter = logging.Formatter("%(asctime)s+0000 %(levelname)s %(name)s: %(message)s")
+    formatter.converter = time.gmtime
+    handler = logging.StreamHandler()
+    handler.setFormatter(formatter)
+    logging.basicConfig(level=settings.log_level, handlers=[handler])
 
 
 class WorkerError(Exception):
