@@ -66,7 +66,7 @@ func (r recorded) write(t *testing.T, name, text string) {
 }
 
 // TestRecordCommandLines records the release's commands, flags and environment variables. It does
-// so by running TestReleasedCommandLinesAreAccepted in cmd/mw, which is also the test that checks
+// so by running TestLongReleasedCommandLinesAreAccepted in cmd/mw, which is also the test that checks
 // the working tree against the recording.
 func TestRecordCommandLines(t *testing.T) {
 	if !recording() {
@@ -75,7 +75,7 @@ func TestRecordCommandLines(t *testing.T) {
 	r, source := recorded(*record), t.TempDir()
 	check(t, compat.Extract(*record, source))
 	r.write(t, "commandlines.txt", "")
-	list := exec.Command("go", "test", "-vet=off", "-run", "^TestReleasedCommandLines", "./cmd/mw",
+	list := exec.Command("go", "test", "-vet=off", "-run", "^Test(Long)?ReleasedCommandLines", "./cmd/mw",
 		"-offered", must(filepath.Abs(r.path("commandlines.txt")))(t))
 	list.Dir = source
 	if out, err := list.CombinedOutput(); err != nil {

@@ -49,7 +49,7 @@ var (
 	}
 )
 
-func TestInterfacesAreKept(t *testing.T) { forEachRecording(t, releases[1:], testInterfaces) }
+func TestLongInterfacesAreKept(t *testing.T) { forEachRecording(t, releases[1:], testInterfaces) }
 
 // testInterfaces checks everything that scripts and dashboards read from a running queue: the
 // names and types of JSON fields, exit codes, HTTP routes and their status codes, and metrics.

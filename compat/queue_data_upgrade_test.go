@@ -14,7 +14,7 @@ import (
 // forever is a retention period that keeps recordings from expiring.
 const forever = "876000h"
 
-func TestQueueFeaturesResume(t *testing.T) { forEachRecording(t, releases[1:], testQueueFeatures) }
+func TestLongQueueFeaturesResume(t *testing.T) { forEachRecording(t, releases[1:], testQueueFeatures) }
 
 // testQueueFeatures resumes a queue and its worker from their data directories. The queue uses
 // features that release a6edfd5 lacks: arrays, idempotency keys, history, a schedule, a limit and

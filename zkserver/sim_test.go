@@ -85,14 +85,15 @@ func simProfileOf(seed uint64) simProfile {
 }
 
 // Complete servers keep their guarantees under disk and network faults.
-func TestServersUnderFaults(t *testing.T) {
-	first, count, log := *simFirst, *simSeeds, zerolog.Nop()
+func TestServersUnderFaults(t *testing.T) { testServersUnderFaults(t, 4, 1) }
+
+func TestLongServersUnderFaults(t *testing.T) { testServersUnderFaults(t, *simFirst, *simSeeds) }
+
+func testServersUnderFaults(t *testing.T, first, count uint64) {
+	log := zerolog.Nop()
 	if *simSeed != 0 {
 		first, count = *simSeed, 1
 		log = zerolog.New(os.Stderr)
-	}
-	if testing.Short() {
-		first, count = 4, 1 // the race detector takes ten times as long
 	}
 	began := time.Now()
 	var sum simStats

@@ -6,10 +6,7 @@ import (
 )
 
 // An environment variable that is set to the empty string does not set its flag.
-func TestEmptyVariablesAreNotSet(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow under the race detector, and starts no goroutines")
-	}
+func TestLongEmptyVariablesAreNotSet(t *testing.T) {
 	variables := 0
 	for _, line := range offers() {
 		variable, rest, isVariable := strings.Cut(line, "=")

@@ -19,10 +19,7 @@ var offered = flag.String("offered", "", "write a command line for each command,
 
 // Every command, flag and environment variable of an earlier release must still be accepted. The
 // tests in compat/ record these for a release by running this test with the -offered flag.
-func TestReleasedCommandLinesAreAccepted(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow under the race detector, and starts no goroutines")
-	}
+func TestLongReleasedCommandLinesAreAccepted(t *testing.T) {
 	if *offered != "" {
 		if err := os.WriteFile(*offered, []byte(strings.Join(offers(), "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)

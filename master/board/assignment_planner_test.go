@@ -77,8 +77,12 @@ func (t seeded) Fatalf(format string, args ...any) {
 
 // The scheduler is work-conserving: once it is idle, no waiting task could start on any worker. The
 // simulation also checks that no worker or queue is oversubscribed.
-func TestNoTaskWaitsThatCouldRun(t *testing.T) {
-	forRandomClusters(t, 8000, func(s *sim, r *rand.Rand) {
+func TestNoTaskWaitsThatCouldRun(t *testing.T) { testNoTaskWaits(t, 400) }
+
+func TestLongNoTaskWaitsThatCouldRun(t *testing.T) { testNoTaskWaits(t, 8000) }
+
+func testNoTaskWaits(t *testing.T, clusters uint64) {
+	forRandomClusters(t, clusters, func(s *sim, r *rand.Rand) {
 		for s.settle(); ; s.settle() {
 			s.checkWorkConserving()
 			if s.b.units.count[assigned] == 0 {
@@ -139,8 +143,12 @@ func (s *sim) checkWorkConserving() {
 }
 
 // A former standby and a cold-started master plan the same assignments.
-func TestNewBoardHasTheSameOrder(t *testing.T) {
-	forRandomClusters(t, 2000, func(s *sim, r *rand.Rand) {
+func TestNewBoardHasTheSameOrder(t *testing.T) { testNewBoardOrder(t, 100) }
+
+func TestLongNewBoardHasTheSameOrder(t *testing.T) { testNewBoardOrder(t, 2000) }
+
+func testNewBoardOrder(t *testing.T, clusters uint64) {
+	forRandomClusters(t, clusters, func(s *sim, r *rand.Rand) {
 		s.settle()
 		s.reportSome(r)
 		s.settle()

@@ -36,9 +36,9 @@ func TestTruncatedLogYieldsPrefix(t *testing.T) {
 	}
 }
 
-// TestCorruptByteNeverYieldsWrongData corrupts every byte of both files. Read must fail, or return
+// TestLongCorruptByteNeverYieldsWrongData corrupts every byte of both files. Read must fail, or return
 // a state without the affected transactions.
-func TestCorruptByteNeverYieldsWrongData(t *testing.T) {
+func TestLongCorruptByteNeverYieldsWrongData(t *testing.T) {
 	whole := read(t, golden)
 	for _, name := range []string{"log.1", "snapshot.0"} {
 		size := 0

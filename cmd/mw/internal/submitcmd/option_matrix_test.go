@@ -85,7 +85,7 @@ func (c cell) check(t *testing.T, where string, wantEffect bool) {
 }
 
 // Each option changes each kind of task or is refused, and all front ends that accept it build the same task.
-func TestEveryOptionOnEveryKind(t *testing.T) {
+func TestLongEveryOptionOnEveryKind(t *testing.T) {
 	kinds := map[string]settings{"single": nil, "element": {"array": "1-3"}, "fan-out": {"each-from": "7"}, "handler": {"handler": "call"}}
 	for _, o := range option.Table {
 		t.Run(o.Name, func(t *testing.T) {
