@@ -5,22 +5,24 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"sync"
 
-	"github.com/mwqueue/mw/local"
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
+	"github.com/mwqueue/mw/zkserver"
 )
 
 // This example submits a task for a Go handler, waits for the result, and prints the handler's
 // output.
 func Example() {
-	ctx, stop := context.WithCancel(context.Background())
-	q, closeQueue := startQueue(ctx)
-	defer closeQueue()
+	ctx := context.Background()
+	service, stop := startQueue()
 	defer stop()
 
-	c, err := submit.Open(submit.Config{Coordinator: q.Coordinator()})
+	c, err := submit.Open(submit.Config{Coordinator: service})
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -45,13 +47,22 @@ func Example() {
 	// hello world
 }
 
-// startQueue runs a local queue with a "greet" handler until ctx is done.
-func startQueue(ctx context.Context) (q *local.Queue, end func()) {
+// startQueue runs a server, a master, and a worker with the handler "greet". The stop function ends them.
+func startQueue() (service coordinator.Config, stop func()) {
 	dir, err := os.MkdirTemp("", "example-")
 	if err != nil {
 		panic(err)
 	}
-	q, err = local.Open(local.Config{Dir: dir, Handlers: map[string]worker.Handler{
+	server, err := zkserver.Open(zkserver.Config{Dir: dir + "/server", Listen: "127.0.0.1:0"})
+	if err != nil {
+		panic(err)
+	}
+	service = coordinator.Config{Servers: []string{server.Addr().String()}}
+	m, err := master.New(master.Config{Coordinator: service})
+	if err != nil {
+		panic(err)
+	}
+	w, err := worker.New(worker.Config{Coordinator: service, Dir: dir + "/worker", Handlers: map[string]worker.Handler{
 		"greet": func(_ context.Context, t worker.Task) ([]byte, error) {
 			var name string
 			err := json.Unmarshal(t.Payload, &name)
@@ -61,13 +72,24 @@ func startQueue(ctx context.Context) (q *local.Queue, end func()) {
 	if err != nil {
 		panic(err)
 	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_ = q.Run(ctx)
-	}()
-	return q, func() {
-		<-done
+	stopServer := runUntilStopped(server.Run)
+	stopMaster := runUntilStopped(m.Run)
+	stopWorker := runUntilStopped(func(ctx context.Context) error { return w.Run(ctx, nil) })
+	return service, func() {
+		stopWorker()
+		stopMaster()
+		stopServer()
 		os.RemoveAll(dir)
+	}
+}
+
+// runUntilStopped calls the run function in a goroutine. The stop function cancels its context and waits for it.
+func runUntilStopped(run func(context.Context) error) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { _ = run(ctx) })
+	return func() {
+		cancel()
+		running.Wait()
 	}
 }

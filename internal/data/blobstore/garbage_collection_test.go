@@ -15,6 +15,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/data/blob/blobtest"
 	"github.com/mwqueue/mw/internal/record/definition"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/zktest"
@@ -28,7 +29,7 @@ type fixture struct {
 	chroot  string
 	s       *coordinator.Session
 	client  *Client
-	backend *Memory
+	backend *blobtest.Memory
 
 	spec     task.Spec // refers to the manifest
 	manifest []byte

@@ -1,4 +1,4 @@
-package blobstore_test
+package integration
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/data/blob/blobtest"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/store/durable"
@@ -21,26 +22,26 @@ import (
 func TestVerifyListsLostStepsAndMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, nil)
-		id := blobstore.Must(c.client.Submit(c.ctx, task.Spec{Shell: "true"})).ID()
+		id := must(c.client.Submit(c.ctx, task.Spec{Shell: "true"})).ID()
 		for _, size := range []int{1, journal.MaxInline + 1} {
-			blobstore.Must(0, c.Send(c.ctx, id, durable.Message{Topic: "t", Value: make([]byte, size)}))
+			must(0, c.Send(c.ctx, id, durable.Message{Topic: "t", Value: make([]byte, size)}))
 		}
-		key := blobstore.Must(c.client.Blobs().PutValue(c.ctx, id, []byte("result")))
-		s := blobstore.Must(c.client.Session(c.ctx))
+		key := must(c.client.Blobs().PutValue(c.ctx, id, []byte("result")))
+		s := must(c.client.Session(c.ctx))
 		entry := []byte(`{"kind":"step","name":"load","n":1,"done":true,"blob":"` + key + `"}`)
-		blobstore.Must(s.Create(c.ctx, journal.Path(id), nil, coordinator.Persistent))
-		blobstore.Must(s.Create(c.ctx, journal.Path(id)+"/entry", entry, coordinator.Persistent))
+		must(s.Create(c.ctx, journal.Path(id), nil, coordinator.Persistent))
+		must(s.Create(c.ctx, journal.Path(id)+"/entry", entry, coordinator.Persistent))
 
-		blobstore.Must(c.CollectGarbage(c.ctx))
+		must(c.CollectGarbage(c.ctx))
 		if faults, checked, err := c.client.Blobs().Verify(c.ctx); len(faults) > 0 || checked.Blobs != 2 || err != nil {
 			t.Fatalf("got %v, %+v and %v, want 2 intact blobs", faults, checked, err)
 		}
 		for _, key := range c.backend.Keys() {
-			blobstore.Must(0, c.backend.Delete(c.ctx, key))
+			must(0, c.backend.Delete(c.ctx, key))
 		}
 		faults, _, err := c.client.Blobs().Verify(c.ctx)
 		var lost []string
-		for _, f := range blobstore.Must(faults, err) {
+		for _, f := range must(faults, err) {
 			lost = append(lost, f.Content)
 		}
 		if !slices.Equal(lost, []string{`step "load"`, "unread message"}) || faults[0].Task != id {
@@ -64,12 +65,12 @@ func (b noArtifacts) Put(ctx context.Context, key string, size int64, r io.Reade
 
 func TestSendReportsOutageOfStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newClusterWith(t, func(m *blobstore.Memory) {
+		c := newClusterWith(t, func(m *blobtest.Memory) {
 			blobstore.OpenS3 = func(string, string, string) (blob.Backend, error) { return noArtifacts{m}, nil }
 		})
 		ctx, cancel := context.WithTimeout(c.ctx, 3*time.Minute)
 		defer cancel()
-		id := blobstore.Must(c.client.Submit(ctx, task.Spec{Shell: "true"})).ID()
+		id := must(c.client.Submit(ctx, task.Spec{Shell: "true"})).ID()
 		for size, want := range map[int]error{task.MaxResult: nil, task.MaxResult + 1: blob.ErrUnavailable} {
 			if err := c.Send(ctx, id, durable.Message{Topic: "t", Value: make([]byte, size)}); !errors.Is(err, want) {
 				t.Errorf("%d bytes: got %v, want %v", size, err, want)

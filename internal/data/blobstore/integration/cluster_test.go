@@ -1,4 +1,4 @@
-package blobstore_test
+package integration
 
 import (
 	"context"
@@ -19,6 +19,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blob"
+	"github.com/mwqueue/mw/internal/data/blob/blobtest"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/data/inputs"
 	"github.com/mwqueue/mw/internal/ops"
@@ -27,6 +28,7 @@ import (
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
+	"github.com/mwqueue/mw/zkserver"
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
@@ -36,6 +38,16 @@ var (
 	firstSeed  = flag.Uint64("gc.seed", 1, "seed of the first run")
 )
 
+// sessionTimeout is long, because heartbeats dominate the cost of hours of virtual time.
+const sessionTimeout = 50 * time.Second
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
 // A cluster has two masters, a worker for the handler "work", and a store in memory. It runs in
 // virtual time. No worker runs commands, so tasks with input files wait until they expire.
 type cluster struct {
@@ -44,7 +56,7 @@ type cluster struct {
 	t       *testing.T
 	ctx     context.Context
 	server  *zktest.Server
-	backend *blobstore.Memory
+	backend *blobtest.Memory
 	running sync.WaitGroup
 	crash   [2]func() // kills one master
 
@@ -53,12 +65,15 @@ type cluster struct {
 }
 
 func newCluster(t *testing.T, before func(method, key string)) *cluster {
-	return newClusterWith(t, func(m *blobstore.Memory) { m.Before = before })
+	return newClusterWith(t, func(m *blobtest.Memory) { m.Before = before })
 }
 
 // newClusterWith prepares the back end before any process opens it.
-func newClusterWith(t *testing.T, prepare func(*blobstore.Memory)) *cluster {
-	c := &cluster{t: t, ctx: t.Context(), server: blobstore.NewServer(t), backend: blobstore.NewMemory(t), files: map[string][]string{}}
+func newClusterWith(t *testing.T, prepare func(*blobtest.Memory)) *cluster {
+	server := zktest.NewServer(t, zktest.InMemory, func(cfg *zkserver.Config) { cfg.Tick = sessionTimeout / 2 })
+	c := &cluster{t: t, ctx: t.Context(), server: server, backend: blobtest.NewMemory(), files: map[string][]string{}}
+	blobstore.OpenS3 = func(string, string, string) (blob.Backend, error) { return c.backend, nil }
+	t.Cleanup(func() { blobstore.OpenS3 = nil })
 	prepare(c.backend)
 	t.Cleanup(func() {
 		c.Close()
@@ -67,8 +82,8 @@ func newClusterWith(t *testing.T, prepare func(*blobstore.Memory)) *cluster {
 	})
 	c.startMaster(0)
 	c.startMaster(1)
-	at := coordinator.Config{Servers: []string{c.server.Addr()}, SessionTimeout: blobstore.SessionTimeout, Dial: c.server.Dial}
-	w := blobstore.Must(worker.New(worker.Config{Coordinator: at, Listener: zktest.NewListener(), Name: "w", Dir: t.TempDir(), Slots: 4, Handlers: map[string]worker.Handler{
+	at := coordinator.Config{Servers: []string{c.server.Addr()}, SessionTimeout: sessionTimeout, Dial: c.server.Dial}
+	w := must(worker.New(worker.Config{Coordinator: at, Listener: zktest.NewListener(), Name: "w", Dir: t.TempDir(), Slots: 4, Handlers: map[string]worker.Handler{
 		"work": func(_ context.Context, t worker.Task) ([]byte, error) {
 			if string(t.Payload) == "0" {
 				return nil, errors.New("a failure that a user retries")
@@ -78,10 +93,10 @@ func newClusterWith(t *testing.T, prepare func(*blobstore.Memory)) *cluster {
 	}}))
 	c.running.Go(func() { _ = w.Run(c.ctx, nil) })
 	noWorkers := &http.Client{Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }}}
-	c.client = blobstore.Must(submit.Open(submit.Config{Coordinator: at, HTTP: noWorkers, WaitIfFull: true}))
+	c.client = must(submit.Open(submit.Config{Coordinator: at, HTTP: noWorkers, WaitIfFull: true}))
 	c.Direct = ops.Wrap(c.client)
 	time.Sleep(time.Second)
-	blobstore.Must(c.ConfigureStore(c.ctx, blobstore.Change{Location: &blobstore.Location{URL: "s3://bucket"}}))
+	must(c.ConfigureStore(c.ctx, blobstore.Change{Location: &blobstore.Location{URL: "s3://bucket"}}))
 	return c
 }
 
@@ -89,9 +104,9 @@ func (c *cluster) startMaster(i int) {
 	ctx, stop := context.WithCancel(c.ctx)
 	var dead atomic.Bool
 	c.crash[i] = func() { dead.Store(true); stop() }
-	m := blobstore.Must(master.New(master.Config{
+	m := must(master.New(master.Config{
 		Listener: zktest.NewListener(), Retention: 5 * time.Minute, History: 70 * time.Minute,
-		Coordinator: coordinator.Config{Servers: []string{c.server.Addr()}, SessionTimeout: blobstore.SessionTimeout, Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
+		Coordinator: coordinator.Config{Servers: []string{c.server.Addr()}, SessionTimeout: sessionTimeout, Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			if dead.Load() {
 				return nil, syscall.ECONNREFUSED
 			}
@@ -120,7 +135,7 @@ func blobOf(content []byte) inputs.Blob {
 }
 
 func (c *cluster) upload(u *ops.Uploader, set inputs.Set) *task.Inputs {
-	namespace := blobstore.Must(u.Upload(c.ctx, set, ops.UploadProgress{Expect: func(int, int64) {}, Sent: func(int) {}}))
+	namespace := must(u.Upload(c.ctx, set, ops.UploadProgress{Expect: func(int, int64) {}, Sent: func(int) {}}))
 	return &task.Inputs{Namespace: namespace}
 }
 
@@ -170,7 +185,7 @@ func (c *cluster) references() (keys map[[2]string]bool, tasks []submit.Task) {
 		}
 	}
 	for t, err := range c.client.All(c.ctx, submit.Query{NoControl: true, Workflows: true}) {
-		blobstore.Must(0, err)
+		must(0, err)
 		add(string(t.ID), t.Spec)
 		if a := t.Last.Artifacts; a.Result != "" {
 			keys[[2]string{blobstore.ArtifactKey(a, a.Result), string(t.ID)}] = true
@@ -180,8 +195,8 @@ func (c *cluster) references() (keys map[[2]string]bool, tasks []submit.Task) {
 		}
 		tasks = append(tasks, t)
 	}
-	for _, s := range blobstore.Must(c.client.Schedules(c.ctx)) {
-		add(s.Name, blobstore.Must(task.ParseSpec([]byte(s.Spec))))
+	for _, s := range must(c.client.Schedules(c.ctx)) {
+		add(s.Name, must(task.ParseSpec([]byte(s.Spec))))
 	}
 	return keys, tasks
 }
@@ -211,8 +226,8 @@ func TestLongSlowSubmitKeepsItsInputs(t *testing.T) {
 		u.Close()
 
 		spec.Queue = "small"
-		blobstore.Must(c.client.SetQueue(c.ctx, spec.Queue, func(q *task.Queue) { q.MaxWaiting = 1 }))
-		blobstore.Must(c.client.Submit(c.ctx, task.Spec{Shell: "true", Queue: spec.Queue, Expire: task.Duration(blobstore.PinLifetime + 15*time.Minute)}))
+		must(c.client.SetQueue(c.ctx, spec.Queue, func(q *task.Queue) { q.MaxWaiting = 1 }))
+		must(c.client.Submit(c.ctx, task.Spec{Shell: "true", Queue: spec.Queue, Expire: task.Duration(blobstore.PinLifetime + 15*time.Minute)}))
 		time.Sleep(time.Minute)
 		began := time.Now()
 		if _, err := c.client.Submit(c.ctx, spec); err != nil || time.Since(began) < blobstore.PinLifetime {
@@ -256,8 +271,8 @@ func runRandomOperations(t *testing.T, seed uint64) {
 		}
 		c.operate(rng, c.check())
 	}
-	for _, s := range blobstore.Must(c.client.Schedules(c.ctx)) {
-		blobstore.Must(0, c.DeleteSchedule(c.ctx, s.Name))
+	for _, s := range must(c.client.Schedules(c.ctx)) {
+		must(0, c.DeleteSchedule(c.ctx, s.Name))
 	}
 	mu.Lock()
 	t.Logf("%d inputs were deleted during the operations, and %d blobs are left", deleted, len(c.backend.Keys()))
@@ -268,7 +283,7 @@ func runRandomOperations(t *testing.T, seed uint64) {
 		}
 	}
 	time.Sleep(blobstore.PinLifetime + 15*time.Minute)
-	if left, usage := c.backend.Keys(), blobstore.Must(c.BlobStore(c.ctx)).Usage; len(left) > 0 || usage.Bytes != 0 || usage.Error != "" {
+	if left, usage := c.backend.Keys(), must(c.BlobStore(c.ctx)).Usage; len(left) > 0 || usage.Bytes != 0 || usage.Error != "" {
 		t.Errorf("without tasks, the store has %q and reports %+v", left, usage)
 	}
 }
