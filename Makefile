@@ -11,18 +11,21 @@ PKG     ?= ./...
 export GOFLAGS     := $(strip -tags=urfave_cli_no_docs -gcflags=all=-dwarf=false $(shell go env GOFLAGS 2>/dev/null) -trimpath)
 export CGO_ENABLED := 0
 
-# A higher GOGC compiles about 20% faster; the tests run without it. They mostly wait, so several share a core.
-TEST := GOGC=400 go test -exec 'env -u GOGC' -vet=off -p 4 -parallel 4 -timeout 30m
+# The compiler is about 15% faster if it collects garbage only near a memory limit. Tests run without these settings.
+# They mostly wait, so several share a core.
+GO   := GOGC=off GOMEMLIMIT=800MiB go
+TEST := $(GO) test -exec 'env -u GOGC -u GOMEMLIMIT' -vet=off -p 5 -parallel 4 -timeout 30m
 
-# $(call matching,REGEXP) lists the packages of PKG in which a Go file matches.
-matching = $$(go list -f '{{.Dir}}' $(PKG) | while read -r dir; do grep -qE '$1' "$$dir"/*.go && echo "$$dir"; done)
+# $(call matching,REGEXP) lists the packages of PKG in which a Go file matches. The largest come first, so that no core is idle at the end.
+matching = $$(go list -f '{{.Dir}}' $(PKG) | while read -r dir; do \
+  grep -qE '$1' "$$dir"/*.go && echo "$$(cat "$$dir"/*.go | wc -l) $$dir"; done | sort -rn | sed 's/^ *[0-9]* //')
 
 .PHONY: help build install uninstall demo test long race test-python interop lint lint-js vulncheck fuzz docs dist dist-test
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## build the static binary bin/mw
-	GOGC=400 go build -ldflags "-s -w -X main.version=$(VERSION)" -o bin/mw ./cmd/mw
+	$(GO) build -ldflags "-s -w -X main.version=$(VERSION)" -o bin/mw ./cmd/mw
 
 install: ## install bin/mw, man pages, completions and systemd units under $(DESTDIR)$(PREFIX) (default /usr/local)
 	@[ -x bin/mw ] || { echo "run make build first"; exit 1; }
@@ -35,7 +38,7 @@ demo: build ## run commands while workers are scaled and killed and the master i
 	go run ./examples/wordcount -mw bin/mw
 
 test: build ## run every test except TestLong…; needs only Go; PKG=./master/... selects packages
-	$(TEST) -skip '^TestLong' $(PKG)
+	$(TEST) -skip '^TestLong' $(call matching,^func (Test|Example|Fuzz))
 
 long: build ## run the slow tests, TestLong…
 	$(TEST) -run '^TestLong' $(call matching,^func TestLong)

@@ -77,7 +77,7 @@ func build(source, program, commit string) error {
 	temp := fmt.Sprintf("%s.%d", program, os.Getpid())
 	compile := exec.Command("go", "build", "-buildvcs=false", "-trimpath", "-gcflags", "./...=-N -l -dwarf=false",
 		"-ldflags", "-s -w -X main.version="+commit, "-o", temp, "./cmd/mw")
-	compile.Dir, compile.Env = source, append(os.Environ(), "GOGC=400") // compiles about 20% faster
+	compile.Dir, compile.Env = source, append(os.Environ(), "GOGC=off", "GOMEMLIMIT=800MiB") // compiles faster
 	if out, err := compile.CombinedOutput(); err != nil {
 		return fmt.Errorf("compat: build %s: %w: %s", commit, err, out)
 	}
