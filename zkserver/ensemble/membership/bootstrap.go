@@ -240,7 +240,7 @@ func (b *Bootstrap) warn(from int, message string) {
 
 // ErrSecond means that a non-empty data directory would form a second ensemble, separate from the
 // other members' ensemble (split brain).
-var ErrSecond = errors.New("ensemble: the other members already form an ensemble")
+var ErrSecond = errors.New("ensemble: this member's data would form a second ensemble")
 
 // MeetOther records that a listed member belongs to a different ensemble.
 func (b *Bootstrap) MeetOther(from int) { b.failAsSecond(from, otherEnsemble) }
@@ -258,7 +258,7 @@ const otherEnsemble = "belongs to another ensemble: start this member with an em
 func SecondEnsemble(number, from int) error { return secondError(number, from, otherEnsemble) }
 
 func secondError(number, from int, reason string) error {
-	return fmt.Errorf("%w: member %d, started with data from a backup or a standalone server, found that member %d %s", ErrSecond, number, from, reason)
+	return fmt.Errorf("%w: member %d, started with data from a backup, an import or a standalone server, found that member %d %s", ErrSecond, number, from, reason)
 }
 
 // Servers exchange these greeting frames until they belong to the same ensemble. directory

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -73,9 +74,7 @@ func (t *Transport) send(ctx context.Context, r ensemble.Receiver, m *member, s 
 
 // dial connects to a member and performs the handshake. The caller must close the connection.
 func (t *Transport) dial(ctx context.Context, r ensemble.Receiver, to ensemble.Member, s stream) (*conn, error) {
-	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
-	c, err := t.cfg.Dial(dialing, to)
+	c, to, err := t.connectWithFallback(ctx, to)
 	if err != nil {
 		return nil, err // the error already mentions dialing
 	}
@@ -87,6 +86,30 @@ func (t *Transport) dial(ctx context.Context, r ensemble.Receiver, to ensemble.M
 	}
 	t.limiter.remember(c.RemoteAddr()) // the member probably dials this server from the same IP address
 	return &conn{Conn: rawio.WrapTCP(c)}, nil
+}
+
+// connectWithFallback connects to a member, and returns the member with the address that it has used. If
+// the host name does not resolve, it tries the configured address. A member advertises the name in its own
+// server line, which other hosts may not know.
+func (t *Transport) connectWithFallback(ctx context.Context, to ensemble.Member) (net.Conn, ensemble.Member, error) {
+	c, err := t.connect(ctx, to)
+	_, unresolved := errors.AsType[*net.DNSError](err)
+	i := slices.IndexFunc(t.cfg.Members, func(m ensemble.Member) bool { return m.Number == to.Number && m.Address != to.Address })
+	if !unresolved || i < 0 {
+		return c, to, err
+	}
+	configured := t.cfg.Members[i]
+	c, fallbackErr := t.connect(ctx, configured)
+	if fallbackErr != nil {
+		return nil, to, err // the configured address may be outdated, so a refusal there does not show that the member has exited
+	}
+	return c, configured, nil
+}
+
+func (t *Transport) connect(ctx context.Context, to ensemble.Member) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	return t.cfg.Dial(ctx, to)
 }
 
 // dialHandshake performs the dialer's side of the handshake.

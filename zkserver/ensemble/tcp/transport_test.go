@@ -80,6 +80,20 @@ func TestMemberThatComesBackIsReachedAgain(t *testing.T) {
 	arrives(t, p)
 }
 
+func TestConfiguredAddressIsUsedIfAdvertisedNameDoesNotResolve(t *testing.T) {
+	const advertised = "self.test:2888"
+	p := start(t, func(_ int, c *tcp.Config, _ *receiver) {
+		c.Dial = func(ctx context.Context, to ensemble.Member) (net.Conn, error) {
+			if to.Address == advertised {
+				return nil, &net.OpError{Op: "dial", Err: &net.DNSError{Name: "self.test", IsNotFound: true}}
+			}
+			return tcp.Dial(ctx, to)
+		}
+	})
+	p.ends[0].SetMembers([]ensemble.Member{{Number: 2, Address: advertised}})
+	arrives(t, p)
+}
+
 // arrives sends heartbeats to the second member until a new message arrives.
 func arrives(t *testing.T, p *pair) {
 	t.Helper()
