@@ -1,6 +1,7 @@
 package zkserver
 
 import (
+	"crypto"
 	"fmt"
 	"io"
 	"math"
@@ -112,7 +113,14 @@ type Config struct {
 	// extendedTypesEnabled is set.
 	NoTTL bool
 
-	// SuperDigest names the super user, as "user:base64(SHA-1(user:password))". A client that
+	// DigestHash is the hash function of the digest ACL scheme. It must be the same on all members,
+	// and existing ACLs only work with the function that created them. Default: SHA-1.
+	DigestHash crypto.Hash
+
+	// NoDigest rejects authentication with the digest scheme, including the super user's.
+	NoDigest bool
+
+	// SuperDigest names the super user, as "user:base64(DigestHash(user:password))". A client that
 	// authenticates with this password bypasses all ACLs. Default: no super user.
 	SuperDigest string
 
@@ -223,6 +231,10 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if err := c.Ensemble.check(); err != nil {
 		return c, err
+	}
+	setDefault(&c.DigestHash, crypto.SHA1)
+	if !c.DigestHash.Available() {
+		return c, fmt.Errorf("zkserver: the hash function %v is not linked into this program", c.DigestHash)
 	}
 	setDefault(&c.SweepInterval, time.Minute)
 	setDefault(&c.SweepPerMinute, 10_000)

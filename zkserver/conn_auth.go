@@ -1,8 +1,13 @@
 package zkserver
 
 import (
+	"crypto"
 	"crypto/hmac"
-	"crypto/sha1"
+	_ "crypto/md5" // the blank imports register the values of Config.DigestHash
+	_ "crypto/sha1"
+	_ "crypto/sha256"
+	_ "crypto/sha3"
+	_ "crypto/sha512"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
@@ -76,7 +81,7 @@ func (c *conn) auth(xid int32, o *op, body []byte) (more bool, err error) {
 func (c *conn) authenticate(q *wire.AuthRequest) bool {
 	switch q.Scheme {
 	case schemeDigest:
-		return q.Auth != nil && c.authenticateDigest(string(q.Auth))
+		return !c.srv.cfg.NoDigest && q.Auth != nil && c.authenticateDigest(string(q.Auth))
 	case schemeIP:
 		return c.addr.IsValid() // newConn has added the identity
 	case schemeX509:
@@ -90,7 +95,7 @@ func (c *conn) authenticate(q *wire.AuthRequest) bool {
 // authenticateDigest accepts any user and password, up to the connection's identity limits. The
 // resulting identity grants access only to znodes whose ACL lists it.
 func (c *conn) authenticateDigest(secret string) bool {
-	id := digestID(secret)
+	id := digestID(c.srv.cfg.DigestHash, secret)
 	if super := c.srv.cfg.SuperDigest; super != "" && hmac.Equal([]byte(id), []byte(super)) {
 		if !c.addIdentity(tree.ID{Scheme: schemeSuper}) {
 			return false
@@ -150,10 +155,11 @@ func (c *conn) addIdentity(id tree.ID) bool {
 	return true
 }
 
-// digestID converts "user:password" to the form used in ACLs: the user name and the unsalted SHA-1
+// digestID converts "user:password" to the form used in ACLs: the user name and the unsalted hash
 // of the whole string. It matches ZooKeeper's DigestAuthenticationProvider.generateDigest.
-func digestID(secret string) string {
+func digestID(hash crypto.Hash, secret string) string {
 	user, _, _ := strings.Cut(secret, ":")
-	sum := sha1.Sum([]byte(secret))
-	return user + ":" + base64.StdEncoding.EncodeToString(sum[:])
+	h := hash.New()
+	h.Write([]byte(secret))
+	return user + ":" + base64.StdEncoding.EncodeToString(h.Sum(nil))
 }

@@ -1,6 +1,7 @@
 package zkserver_test
 
 import (
+	"crypto"
 	"crypto/sha1"
 	"crypto/x509/pkix"
 	"encoding/base64"
@@ -59,6 +60,30 @@ func TestDigestIdentityGrantsAccess(t *testing.T) {
 	bob.auth("digest", "alice:secret")
 	if data, _, code := bob.get("/a", false); code != wire.OK || data != "mine" {
 		t.Errorf("get with the right password: %q, %v", data, code)
+	}
+}
+
+func TestDigestHashAppliesToACLsAndSuperUser(t *testing.T) {
+	// The digests come from: printf alice:secret | openssl sha256 -binary | base64
+	s := zktest.NewServer(t, func(c *zkserver.Config) {
+		c.DigestHash, c.SuperDigest = crypto.SHA256, "super:WTA5ucCHTdJq645xIMibj8HviTPeB5mMuJ4/+v1dIEw="
+	})
+	owner := connect(t, s)
+	owner.create("/a", "", 0)
+	owner.setACL("/a", wire.ACL{Perms: wire.PermAll, Scheme: "digest", ID: "alice:PRHcR5wI47NodzED1kdmwuQgzjlyeTL88tj02dWZvlk="})
+	for secret, want := range map[string]wire.Code{"alice:secret": wire.OK, "super:secret": wire.OK, "alice:wrong": wire.NoAuth} {
+		c := connect(t, s)
+		c.auth("digest", secret)
+		if _, _, code := c.get("/a", false); code != want {
+			t.Errorf("get as %s: %v, want %v", secret, code, want)
+		}
+	}
+}
+
+func TestNoDigestRejectsPasswords(t *testing.T) {
+	s := zktest.NewServer(t, func(c *zkserver.Config) { c.NoDigest = true })
+	if r := connect(t, s).auth("digest", "alice:secret"); r.Err != wire.AuthFailed {
+		t.Errorf("auth: %v, want auth failed", r.Err)
 	}
 }
 

@@ -33,7 +33,7 @@
 // The root's path is "". The stored cversion counts only child creates; the value that clients see
 // is derived from it and the number of children. ACL number −1 means world:anyone:cdrwa. owner is
 // the session for an ephemeral znode, −2⁶³ for a container, and 0xff00 followed by 48 bits of
-// milliseconds for a TTL znode.
+// milliseconds for a TTL znode. ZooKeeper 3.5.3 stored a TTL as −2⁶³ plus the milliseconds.
 //
 // log.Z holds the transactions from Z on, followed by zeros up to its preallocated size:
 //

@@ -1,6 +1,7 @@
 package apache
 
 import (
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"iter"
@@ -63,6 +64,7 @@ const (
 	ttlMark        = 0xff00 << 48
 	ttlMarkMask    = 0xffff << 48
 	maxTTL         = 1<<40 - 1
+	oldTTLMark     = -1 << 63 // of ZooKeeper 3.5.3 (EphemeralTypeEmulate353.java)
 )
 
 // setOwner decodes the stored owner field into Lifetime, Session and TTL.
@@ -174,6 +176,25 @@ func (s *State) warnUnknownSchemes() {
 		each = append(each[:most], "…")
 	}
 	s.Warnings = append(s.Warnings, "ACL entries with these unsupported schemes grant no access (number of znodes): "+strings.Join(each, ", "))
+}
+
+// warnOtherDigests adds a warning if digest ACLs have hashes of another algorithm than SHA-1.
+func (s *State) warnOtherDigests() {
+	otherDigest := func(a wire.ACL) bool {
+		_, encoded, _ := strings.Cut(a.ID, ":")
+		hash, err := base64.StdEncoding.DecodeString(encoded)
+		return a.Scheme == "digest" && err == nil && slices.Contains([]int{16, 28, 32, 48, 64}, len(hash))
+	}
+	n := 0
+	for _, z := range s.Znodes {
+		if slices.ContainsFunc(z.ACL, otherDigest) {
+			n++
+		}
+	}
+	if n > 0 {
+		s.Warnings = append(s.Warnings, fmt.Sprintf("digest ACL entries that do not use SHA-1 grant access only if the server has "+
+			"ZooKeeper's value of DigestAuthenticationProvider.digestAlg (number of znodes: %d)", n))
+	}
 }
 
 // modes maps lifetimes to the modes of package tree.

@@ -52,6 +52,10 @@ func Read(dataDir, dataLogDir string) (*State, error) {
 	if err := state.readLogs(logs, skipped); err != nil {
 		return nil, err
 	}
+	if newest := state.newestChange(); newest > state.Zxid && !isElection(newest) {
+		state.Warnings = append(state.Warnings, fmt.Sprintf("the snapshot has a change from transaction %#x, but the log ends before it: "+
+			"the newest log files are missing, unless the server crashed while it wrote the snapshot", newest))
+	}
 	return state.finish()
 }
 
@@ -81,13 +85,19 @@ func ReadSnapshot(dataDir string) (*State, error) {
 
 // finish validates the state after the snapshot and the logs have been read.
 func (s *State) finish() (*State, error) {
-	// A fuzzy snapshot may include changes that are newer than the zxid in its file name. If the
-	// log lacks those changes, their zxids appear only in the znodes.
-	for _, z := range s.Znodes {
-		s.Zxid = max(s.Zxid, z.Czxid, z.Mzxid, z.Pzxid)
-	}
+	s.Zxid = max(s.Zxid, s.newestChange())
 	s.warnUnknownSchemes()
+	s.warnOtherDigests()
 	return s, cmp.Or(s.check(), s.checkACLs())
+}
+
+// newestChange returns the highest zxid in any znode. A fuzzy snapshot may include changes that are
+// newer than the zxid in its file name. If the log lacks those changes, their zxids appear only here.
+func (s *State) newestChange() (zxid int64) {
+	for _, z := range s.Znodes {
+		zxid = max(zxid, z.Czxid, z.Mzxid, z.Pzxid)
+	}
+	return zxid
 }
 
 // readNewestSnapshot reads the newest valid snapshot. The state's zxid comes from the file name,
@@ -179,9 +189,14 @@ func list(dir, prefix string) ([]file, error) {
 		}
 		files = append(files, file{filepath.Join(dir, e.Name()), int64(zxid)})
 	}
-	slices.SortFunc(files, func(a, b file) int { return cmp.Compare(a.zxid, b.zxid) })
+	slices.SortFunc(files, byZxid)
 	return files, nil
 }
+
+// isElection reports whether a zxid is the start of an epoch, which belongs to no transaction.
+func isElection(zxid int64) bool { return uint32(zxid) == 0 }
+
+func byZxid(a, b file) int { return cmp.Compare(a.zxid, b.zxid) }
 
 func isDir(path string) bool {
 	info, err := os.Stat(path)

@@ -192,3 +192,71 @@ func TestEmptyDirectoryErrorNamesIt(t *testing.T) {
 		t.Errorf("error %v", err)
 	}
 }
+
+// rewritten changes the golden state, writes it to a new directory and reads it again.
+func rewritten(t *testing.T, change func(*apache.State)) *apache.State {
+	t.Helper()
+	s, dir := read(t, golden), t.TempDir()
+	change(s)
+	if _, err := apache.Write(dir, s); err != nil {
+		t.Fatal(err)
+	}
+	return read(t, dir)
+}
+
+func TestSnapshotNewerThanLogWarns(t *testing.T) {
+	s := rewritten(t, func(s *apache.State) { s.Zxid = 9 })
+	if len(s.Warnings) != 1 || !strings.Contains(s.Warnings[0], "transaction 0xb, but the log ends before it") {
+		t.Errorf("warnings %q", s.Warnings)
+	}
+}
+
+func TestOtherDigestAlgorithmWarns(t *testing.T) {
+	s := rewritten(t, func(s *apache.State) { s.Znodes["/q"].ACL[0].ID = "u:" + strings.Repeat("A", 43) + "=" })
+	if len(s.Warnings) != 1 || !strings.Contains(s.Warnings[0], "digestAlg (number of znodes: 1)") {
+		t.Errorf("warnings %q", s.Warnings)
+	}
+}
+
+func TestTTLInFormatOf353IsNotEphemeral(t *testing.T) {
+	s := rewritten(t, func(s *apache.State) { s.Znodes["/e"].Session = -1<<63 + 5000 })
+	if z := s.Znodes["/e"]; z.Lifetime != apache.TTL || z.TTL != 5000 || z.Session != 0 {
+		t.Errorf("/e is %+v", *z)
+	}
+}
+
+func TestPosition(t *testing.T) {
+	position := func(dirs ...string) apache.Position {
+		t.Helper()
+		p, err := apache.ReadPosition(dirs...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return p
+	}
+	whole := position(golden, filepath.Join(golden, "missing"))
+	if whole.Zxid != 11 || whole.Time.UnixMilli() != read(t, golden).Znodes["/a"].Mtime {
+		t.Errorf("the golden files end at %+v", whole)
+	}
+	cut := position(copyOf(t, "log.1", func(b []byte) []byte { return b[:offsets(b)[5]+20] }))
+	if cut.Zxid != 5 || cut.After(whole) || !whole.After(cut) || whole.After(whole) {
+		t.Errorf("a truncated log ends at %+v", cut)
+	}
+	if restarted := (apache.Position{Zxid: 1, Time: whole.Time.Add(1)}); !restarted.After(whole) {
+		t.Error("a later transaction with a lower zxid does not count")
+	}
+	export := t.TempDir()
+	snapshot, err := apache.Write(export, read(t, golden))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if p := position(export); p != (apache.Position{}) {
+		t.Errorf("an unused export ends at %+v", p)
+	}
+	if err := os.Rename(snapshot, snapshot+"1"); err != nil {
+		t.Fatal(err)
+	}
+	if p := position(export); p.Zxid != 0xb1 {
+		t.Errorf("a snapshot without a log ends at %+v", p)
+	}
+}

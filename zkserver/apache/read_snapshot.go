@@ -88,6 +88,9 @@ func (s *stream) znode(state *State, path string, acls map[int64][]wire.ACL) {
 	z.Czxid, z.Mzxid, z.Ctime, z.Mtime = s.int64(), s.int64(), s.int64(), s.int64()
 	z.Version, z.Creates, z.Aversion = s.int32(), s.int32(), s.int32()
 	z.setOwner(s.int64())
+	if _, alive := state.Sessions[z.Session]; !alive && z.Session&^maxTTL == oldTTLMark {
+		z.Lifetime, z.Session, z.TTL = TTL, 0, z.Session&maxTTL // written with emulate353TTLNodes
+	}
 	z.Pzxid = s.int64()
 	if path == "" {
 		z.Path = "/"

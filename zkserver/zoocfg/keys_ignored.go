@@ -14,6 +14,7 @@ const (
 	noWatchManager = "watches are stored in one table that needs no background cleanup"
 	noCache        = "replies are not cached, because encoding them is just as fast"
 	noKerberos     = "Kerberos is not supported: SASL clients must use DIGEST-MD5"
+	wholeName      = "Kerberos is not supported, and a sasl ACL entry must have the whole name of a DIGEST-MD5 user"
 	noPassword     = "PEM files are read without a password: protect them with file permissions"
 	noClass        = "Java classes cannot be run here"
 	noObserver     = "observers replicate in the same way as other members"
@@ -39,7 +40,7 @@ var ignoredKeys = []key{
 	{name: "autopurge.snapRetainCount", instead: alwaysPurge},
 	{name: "autopurge.purgeInterval", instead: alwaysPurge},
 	{name: "syncEnabled", aliases: []string{"observer.syncEnabled"}, instead: noObserver, equivalent: on},
-	{name: "emulate353TTLNodes", instead: "TTL znodes in the format of ZooKeeper 3.5.3 are not supported", equivalent: off},
+	{name: "emulate353TTLNodes", instead: "the import converts TTL znodes from the format of ZooKeeper 3.5.3", equivalent: off},
 	{name: "watchManagerName", aliases: []string{"watchManaggerName"}, instead: noWatchManager},
 	{name: "watcherCleanThreadsNum", instead: noWatchManager},
 	{name: "watcherCleanThreshold", instead: noWatchManager},
@@ -117,22 +118,21 @@ var ignoredKeys = []key{
 	{name: "multiAddress.reachabilityCheckEnabled", instead: "only the first of several addresses is used"},
 
 	{name: "authProvider", instead: "a provider takes a number: authProvider.1=…"},
-	{name: "ssl.authProvider", instead: "client certificates become x509 identities", equivalent: []string{"x509"}},
-	{name: "ensembleAuthName", instead: "the ensemble authentication scheme is not supported"},
+	{name: "ssl.authProvider", instead: "the provider's checks do not run, so every certificate from a trusted CA is admitted, with its subject as an x509 identity", equivalent: []string{"x509"}},
+	{name: "ensembleAuthName", instead: "clients that authenticate with the ensemble scheme receive AuthFailed, even with the right name"},
 	{name: "jaasLoginRenew", instead: noKerberos},
 	{name: "requireClientAuthScheme", instead: "Apache ZooKeeper also ignores it: to require SASL, set sessionRequireClientSASLAuth=true"},
-	{name: "letAnySaslUserDoX", instead: "a sasl ACL entry matches only the user that it names, and the user super"},
-	{name: "kerberos.removeHostFromPrincipal", instead: noKerberos, equivalent: off},
-	{name: "kerberos.removeRealmFromPrincipal", instead: noKerberos, equivalent: off},
+	{name: "letAnySaslUserDoX", instead: "a sasl ACL entry matches only the user that it names, and the user super, so other users receive NoAuth"},
+	{name: "kerberos.removeHostFromPrincipal", instead: wholeName, equivalent: off},
+	{name: "kerberos.removeRealmFromPrincipal", instead: wholeName, equivalent: off},
 	{name: "kerberos.canonicalizeHostNames", instead: noKerberos, equivalent: off},
-	{name: "DigestAuthenticationProvider.digestAlg", aliases: []string{"DigestAuthenticationProvider.enabled"}, instead: "digests always use SHA-1, for compatibility with existing ACLs", equivalent: []string{"SHA1", "SHA-1", "true"}},
 	{name: "ssl.keyStore.password", instead: noPassword, equivalent: []string{""}},
 	{name: "ssl.keyStore.passwordPath", instead: noPassword, equivalent: []string{""}},
 	{name: "ssl.trustStore.password", instead: noPassword, equivalent: []string{""}},
 	{name: "ssl.trustStore.passwordPath", instead: noPassword, equivalent: []string{""}},
 	{name: "ssl.context.supplier.class", rejected: true, equivalent: []string{""}, instead: noClass + ": set ssl.keyStore.location and ssl.trustStore.location to PEM files"},
 	{name: "ssl.hostnameVerification", instead: "the server does not verify clients' host names", equivalent: []string{"true", "false"}},
-	{name: "ssl.hostnameVerification.clientHostnameVerification", aliases: []string{"ssl.clientHostnameVerification"}, instead: "the names in clients' certificates are not compared with their addresses", equivalent: off},
+	{name: "ssl.hostnameVerification.clientHostnameVerification", aliases: []string{"ssl.clientHostnameVerification"}, instead: "a certificate from a trusted CA is admitted from any address, whatever host it names", equivalent: off},
 	{name: "ssl.crl", rejected: true, equivalent: off, instead: "revocation lists are not checked: remove the line, and remove a revoked client's CA from ssl.trustStore.location"},
 	{name: "ssl.ocsp", rejected: true, equivalent: off, instead: "OCSP is not supported: remove the line, and remove a revoked client's CA from ssl.trustStore.location"},
 	{name: "ssl.handshakeDetectionTimeoutMillis", instead: "a connection has five seconds for its handshake"},
@@ -173,7 +173,7 @@ var ignoredKeys = []key{
 	{name: "admin.restore.enabled", instead: `use "mw server restore" instead of the AdminServer's restore command`, equivalent: off},
 	{name: "admin.rateLimiterIntervalInMS", instead: "the AdminServer has no snapshot and restore commands"},
 	{name: "IPAuthenticationProvider.usexforwardedfor", instead: "the AdminServer does not authenticate clients by address", equivalent: off},
-	{name: "metricsProvider.httpsPort", instead: "metrics are served over HTTP, see metricsProvider.httpPort"},
+	{name: "metricsProvider.httpsPort", instead: "metrics are served unencrypted and without client certificates, see metricsProvider.httpPort"},
 	{name: "metricsProvider.numWorkerThreads", instead: noThreads},
 	{name: "metricsProvider.maxQueueSize", instead: noThreads},
 	{name: "metricsProvider.workerShutdownTimeoutMs", instead: noThreads},

@@ -1,6 +1,7 @@
 package zoocfg
 
 import (
+	"crypto"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -81,6 +82,11 @@ var supportedKeys = []key{
 	{name: "4lw.commands.whitelist", set: list(func(c *Config) *[]string { return &c.Words })},
 
 	{name: "DigestAuthenticationProvider.superDigest", aliases: []string{"superDigest"}, set: setSuperDigest},
+	{name: "DigestAuthenticationProvider.digestAlg", set: setDigestHash},
+	{name: "DigestAuthenticationProvider.enabled", set: func(c *Config, v string) error {
+		c.digest.disabled = v != "" && !strings.EqualFold(v, "true") // like Java's Boolean.parseBoolean
+		return nil
+	}},
 	{name: "X509AuthenticationProvider.superUser", set: text(func(c *Config) *string { return &c.X509SuperUser })},
 	{name: "enforce.auth.enabled", set: boolean(func(c *Config) *bool { return &c.EnforceAuth })},
 	{name: "enforce.auth.schemes", set: list(func(c *Config) *[]string { return &c.AuthSchemes })},
@@ -194,6 +200,24 @@ func decodeInt(v string) (int64, error) {
 		return strconv.ParseInt(octal, 8, 32)
 	}
 	return strconv.ParseInt(digits, 10, 32)
+}
+
+// setDigestHash accepts the names of java.security.MessageDigest, which ignore case.
+func setDigestHash(c *Config, v string) error {
+	name := strings.ToUpper(v)
+	if name == "SHA" {
+		name = "SHA1"
+	}
+	for _, hash := range []crypto.Hash{
+		crypto.MD5, crypto.SHA1, crypto.SHA224, crypto.SHA256, crypto.SHA384, crypto.SHA512, crypto.SHA512_224, crypto.SHA512_256,
+		crypto.SHA3_224, crypto.SHA3_256, crypto.SHA3_384, crypto.SHA3_512,
+	} {
+		if name == hash.String() || name == strings.Replace(hash.String(), "SHA-", "SHA", 1) {
+			c.DigestHash = hash
+			return nil
+		}
+	}
+	return errors.New("must be SHA-1, MD5, or a SHA-2 or SHA-3 algorithm such as SHA-256 or SHA3-256")
 }
 
 func setSuperDigest(c *Config, v string) error {

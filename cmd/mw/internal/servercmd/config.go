@@ -25,14 +25,21 @@ const (
 )
 
 // Config builds the server's configuration from the flags, the zoo.cfg and the access file.
-func Config(c *cli.Context) (cfg zkserver.Config, err error) {
+func Config(c *cli.Context) (zkserver.Config, error) {
+	_, cfg, err := settingsAndConfig(c)
+	return cfg, err
+}
+
+// settingsAndConfig is like [Config], and also returns the settings.
+func settingsAndConfig(c *cli.Context) (*settings, zkserver.Config, error) {
 	s, cfg, err := configWithUsableJVMFlags(c)
 	if err != nil {
 		s.warn() // Print the warnings before the error: they may reveal that a missing key is only misspelled.
-		return cfg, err
+		return s, cfg, err
 	}
 	if s.ownData(c) {
 		cfg.Dir, err = daemon.DataDir(c, "server")
+		s.warnIfImportIsOutdated(cfg.Dir)
 	} else {
 		cfg.Dir, err = s.zooData()
 	}
@@ -45,7 +52,7 @@ func Config(c *cli.Context) (cfg zkserver.Config, err error) {
 	if err == nil {
 		s.printAccessSummary(&cfg)
 	}
-	return cfg, err
+	return s, cfg, err
 }
 
 // load reads the settings, and builds the configuration except for the data directory. It writes no
@@ -79,6 +86,7 @@ func (s *settings) baseConfig() zkserver.Config {
 		MaxMultiMemory: s.MaxMultiMemory, MaxOutput: s.MaxOutputMemory,
 		Words: s.Words, File: zoocfg.Mask(s.text), SlowSync: s.FsyncWarning,
 		SnapshotEntries: s.SnapCount, SnapshotBytes: s.SnapBytes,
+		DigestHash: s.DigestHash, NoDigest: !s.DigestEnabled(),
 		SuperDigest: s.SuperDigest, SkipACL: s.SkipACL, SuperX509: s.X509SuperUser,
 		NoTTL: !s.TTLNodes, EnforceQuotas: s.EnforceQuota, ReconfigEnabled: s.Reconfig, OneVoter: !s.Standalone,
 		SweepInterval: s.ContainerCheck, SweepPerMinute: s.ContainersPerMinute, UnusedContainers: s.NeverUsedContainer,

@@ -1,6 +1,7 @@
 package servercmd
 
 import (
+	"crypto"
 	"crypto/tls"
 	"os"
 	"path/filepath"
@@ -275,6 +276,30 @@ func TestEmptyDataFlagKeepsDataDir(t *testing.T) {
 		cfg, err := configure(t, args...)
 		if want := filepath.Join(dir, DataFolder); err != nil || cfg.Dir != want {
 			t.Errorf("%q: data in %q, %v, want %q", args, cfg.Dir, err, want)
+		}
+	}
+}
+
+func TestDigestKeys(t *testing.T) {
+	const key = "DigestAuthenticationProvider."
+	const provider = "authProvider.1=org.apache.zookeeper.server.auth.DigestAuthenticationProvider"
+	for _, tt := range []struct {
+		keys []string
+		hash crypto.Hash
+		off  bool
+	}{
+		{[]string{key + "digestAlg=SHA-256"}, crypto.SHA256, false},
+		{[]string{"zookeeper." + key + "digestAlg=sha3-256", key + "enabled=true"}, crypto.SHA3_256, false},
+		{[]string{key + "digestAlg=SHA1", key + "enabled=false"}, crypto.SHA1, true},
+		{[]string{key + "digestAlg=SHA-512/256", key + "enabled=false", provider}, crypto.SHA512_256, false},
+	} {
+		args := []string{"--data", t.TempDir()}
+		for _, k := range tt.keys {
+			args = append(args, "--set", k)
+		}
+		cfg, err := configure(t, args...)
+		if err != nil || cfg.DigestHash != tt.hash || !tt.hash.Available() || cfg.NoDigest != tt.off {
+			t.Errorf("%q: hash %v, off %t, %v", tt.keys, cfg.DigestHash, cfg.NoDigest, err)
 		}
 	}
 }

@@ -27,6 +27,8 @@ type settings struct {
 	id        int    // this server's member ID in an ensemble
 	exposures []exposure
 
+	startsEmpty bool // true if the data directory is in dataDir and has no data yet
+
 	sources  map[string]string // the variable that sets each system property
 	optional []string          // the system properties that the server may start without
 	skipped  map[string]error  // the optional properties to ignore, with the reason
@@ -202,19 +204,7 @@ func (s *settings) zooData() (string, error) {
 	if err := s.checkDataLocation(dir); err != nil {
 		return "", err
 	}
-	if exists(filepath.Join(dir, "IDENTITY")) {
-		return dir, nil
-	}
-	for _, of := range []string{s.DataDir, logs} {
-		if hasApacheData(filepath.Join(of, "version-2")) {
-			return "", &cmdline.Failure{
-				Err:  fmt.Errorf("%s contains Apache ZooKeeper's data, which has not been imported into %s", filepath.Join(of, "version-2"), dir),
-				Code: cmdline.ExitUsage,
-				Hint: importHint(s.DataDir, logs, dir),
-			}
-		}
-	}
-	return dir, nil
+	return dir, s.checkApacheData(dir)
 }
 
 // DataFolder is the name of mw's subdirectory in the dataDir of a zoo.cfg.
@@ -258,14 +248,6 @@ func hasApacheData(dir string) bool {
 	return err == nil && slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
 		return strings.HasPrefix(e.Name(), "snapshot.") || strings.HasPrefix(e.Name(), "log.")
 	})
-}
-
-func importHint(data, logs, dir string) string {
-	from := ""
-	if logs != data {
-		from = "--log-dir " + logs + " "
-	}
-	return fmt.Sprintf("import it with mw server import --data %s %s%s, or set dataDir to a new directory", dir, from, data)
 }
 
 func exists(name string) bool {

@@ -131,7 +131,7 @@ func runServer(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	cfg, err := Config(c)
+	given, cfg, err := settingsAndConfig(c)
 	if err != nil {
 		return err
 	}
@@ -150,6 +150,11 @@ func runServer(c *cli.Context) error {
 	}
 	if err != nil {
 		return portHint(err)
+	}
+	if given.startsEmpty {
+		if err := new(apacheRecord).write(cfg.Dir); err != nil {
+			log.Warn().Err(err).Msg("cannot record that this server has started without Apache ZooKeeper's data")
+		}
 	}
 	printServer(c, s, &cfg)
 	unit.NotifyStarted(log)

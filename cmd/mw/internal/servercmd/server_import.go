@@ -51,6 +51,11 @@ Examples:
 			if id := processWithLogOpen(cmp.Or(c.String("log-dir"), from)); id != "" {
 				console.Notef("warning: process %s has the log of %s open. If it is the ZooKeeper server, its later writes are not imported; stop it and import again", id, from)
 			}
+			// The record comes first, so that it never covers a write that the import has missed.
+			record, err := recordOf(from, cmp.Or(c.String("log-dir"), from))
+			if err != nil {
+				return err
+			}
 			state, err := readApache(c, from)
 			if errors.Is(err, apache.ErrDamaged) {
 				return cmdline.WithHint(err, "in an ensemble, import another member's data")
@@ -60,6 +65,11 @@ Examples:
 			}
 			for _, w := range state.Warnings {
 				fmt.Fprintln(c.App.ErrWriter, "mw: warning:", w)
+			}
+			if record.Time.IsZero() {
+				record.Zxid = state.Zxid // the log is empty, so the snapshot shows how far the import reaches
+			} else {
+				console.Notef("the log ends at %s; if ZooKeeper accepted writes after that, its newest log files are missing", describePosition(record.position()))
 			}
 			dropped := state.DropEphemerals()
 			t, err := state.Tree()
@@ -75,10 +85,25 @@ Examples:
 			if err := zkserver.Import(dir, t); err != nil {
 				return err
 			}
+			if err := record.write(dir); err != nil {
+				return err
+			}
 			_, err = fmt.Fprintf(c.App.Writer, "%s: %d znodes, zxid %#x; %d ephemeral znodes omitted\n%s", dir, t.Len(), t.LastZxid(), dropped, report)
 			return err
 		},
 	}
+}
+
+// recordOf returns the record for an import of the given directories.
+func recordOf(dataDir, logDir string) (apacheRecord, error) {
+	dataDir, dataErr := filepath.Abs(dataDir)
+	logDir, logErr := filepath.Abs(logDir)
+	if err := cmp.Or(dataErr, logErr); err != nil {
+		return apacheRecord{}, err
+	}
+	dirs := slices.Compact([]string{dataDir, logDir})
+	end, err := apache.ReadPosition(dirs...)
+	return apacheRecord{Dirs: dirs, Zxid: end.Zxid, Time: end.Time}, err
 }
 
 // readApache reads Apache ZooKeeper's snapshot and, unless --no-log is set, its log.
