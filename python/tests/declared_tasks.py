@@ -394,3 +394,46 @@ async def impatient() -> tuple[str, bool, int]:
 @mw.task
 def constant() -> int:
     return 7
+
+
+def _upload(item):
+    return item
+
+
+def _upload_all(form, first, later):
+    """Upload `first`, fail, and upload `later`. The form selects how a step receives its item."""
+    is_first = mw.current_job().attempt == 1
+    with mw.match_by_order() if form == "ordered" else contextlib.nullcontext():
+        for item in first if is_first else later:
+            if form == "argument":
+                mw.step("upload", _upload, item)
+            elif form == "dict":
+                mw.step("upload", _upload, {"name": item})
+            else:
+                mw.step(f"upload {item}" if form == "named" else "upload", lambda item=item: item)
+    if is_first:
+        raise ConnectionError
+
+
+@durable_with_retry
+def declared_uploads(form, first, later):
+    _upload_all(form, first, later)
+
+
+@mw.task(retries=1, backoff="1ms")
+def undeclared_uploads(form, first, later):
+    _upload_all(form, first, later)
+
+
+class Undeclared(int):
+    pass
+
+
+@mw.task
+def return_undeclared():
+    return Undeclared(7)
+
+
+@mw.task
+def read_undeclared():
+    return return_undeclared.submit().result()

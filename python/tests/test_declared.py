@@ -311,6 +311,30 @@ def test_an_added_call_fails_until_the_code_decides(worker, path, suspended, kin
         assert effects(path) == (["a", "b"] if kind == "step" else [])
 
 
+@on_one_worker
+@pytest.mark.parametrize("task", [tasks.declared_uploads, tasks.undeclared_uploads], ids=lambda task: task.handler)
+def test_a_step_that_may_have_another_items_result_is_a_warning(task):
+    expected = {
+        ("argument", "a", "b"): "got the stored result of a call with other arguments",
+        ("closure", "a", "bc"): "got their stored results by position",
+        ("dict", "ab", "b"): "got their stored results by position",
+        ("argument", "aab", "aabc"): "",
+        ("closure", "", "ab"): "",
+        ("named", "ab", "bc"): "",
+        ("ordered", "a", "ab"): "",
+    }
+    for case, handle in {case: task.submit(*case) for case in expected}.items():
+        handle.result(PATIENCE)
+        warning = handle.status().details["last"].get("warning", "")
+        assert expected[case] in warning and bool(warning) == bool(expected[case]), case
+
+
+@on_workers
+def test_a_runtime_warning_of_a_task_is_in_its_record():
+    assert (handle := tasks.read_undeclared.submit()).result(PATIENCE) == 7
+    assert "Undeclared arrived as a plain int" in handle.status().details["last"]["warning"]
+
+
 def test_changed_arguments_can_match_by_order(path, suspended):
     assert deploy(path, suspended, "child", "strict a b", "match_by_order b c").result(PATIENCE) == "ab"
 

@@ -223,6 +223,11 @@ class Hero(sqlmodel.SQLModel, table=True):
     team: Team | None = sqlmodel.Relationship()
 
 
+@mw.task
+def hero_with_team() -> Hero:
+    return Hero(born=datetime.date.min, team=Team())
+
+
 def test_sqlmodel_objects(mw_inline):
     engine, echo = sqlmodel.create_engine("sqlite://"), echo_as(Hero)
     sqlmodel.SQLModel.metadata.create_all(engine)
@@ -236,6 +241,8 @@ def test_sqlmodel_objects(mw_inline):
         echo.submit(hero)
     with pytest.raises(TypeError, match="relationship 'team'"):
         echo.submit(Hero(born=datetime.date.min, team=Team()))
+    with pytest.warns(RuntimeWarning, match="without its relationship 'team'"):
+        assert hero_with_team.submit().result().team is None
 
 
 def test_lazy_strings_become_text(mw_inline, exact_calls):

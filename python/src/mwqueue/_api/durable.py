@@ -10,11 +10,11 @@ from .._base.errors import ReceiveTimeout
 from .._base.http import Document
 from .._base.options import Wait, to_seconds
 from .._context.job import current_job, handlers
-from .._context.journal import check_name
+from .._context.journal import Key, check_name
 from .._replay.declared import calls, children
 from .._replay.declared.drivers import arun, run
 from .._replay.declared.journal import DeclaredJournal, recording_effects
-from .._replay.declared.matching import step_digest
+from .._replay.declared.matching import is_identified, step_digest, warn_if_in_doubt
 from .._replay.declared.retries import NO_RETRIES, policy_of
 from .._replay.journal_values import call_async, call_plain, decode_message, decode_step, encode_step, result_hint
 from .._replay.undeclared import UndeclaredJournal
@@ -37,29 +37,37 @@ def step(name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwar
     annotation. With `durable=True`, the step's final exception is stored and decoded too; see `retrying`.
     """
     hint, journal = _checked_hint(function), _journal()
-    call = functools.partial(function, *args, **kwargs)
-    if isinstance(journal, UndeclaredJournal):
-        return cast(T, decode_step(journal.step(name, call, hint), hint))
+    call, identity = functools.partial(function, *args, **kwargs), step_digest(args, kwargs)
 
     def action() -> str:
         return encode_step(journal, name, call_plain(name, call), hint)
 
-    entry = run(journal, calls.step, name, action, policy_of(function), step_digest(args, kwargs))
-    return cast(T, decode_step(journal.unwrap(entry), hint))
+    if isinstance(journal, UndeclaredJournal):
+        entry = journal.step(name, call, hint, identity)
+    else:
+        entry = run(journal, calls.step, name, action, policy_of(function), identity)
+    warn_if_in_doubt(journal, Key.of(entry), identity, is_identified(function, args, kwargs))
+    return cast(T, _step_result(journal, entry, hint))
 
 
 async def astep(name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T:
     """Like `step`, for an `async def` function. Steps can run concurrently."""
     hint, journal = _checked_hint(function), _journal()
-    call = functools.partial(function, *args, **kwargs)
-    if isinstance(journal, UndeclaredJournal):
-        return cast(T, decode_step(await journal.astep(name, call, hint), hint))
+    call, identity = functools.partial(function, *args, **kwargs), step_digest(args, kwargs)
 
     async def action() -> str:
         return encode_step(journal, name, await call_async(call), hint)
 
-    entry = await arun(journal, calls.step, name, action, policy_of(function), step_digest(args, kwargs))
-    return cast(T, decode_step(journal.unwrap(entry), hint))
+    if isinstance(journal, UndeclaredJournal):
+        entry = await journal.astep(name, call, hint, identity)
+    else:
+        entry = await arun(journal, calls.step, name, action, policy_of(function), identity)
+    warn_if_in_doubt(journal, Key.of(entry), identity, is_identified(function, args, kwargs))
+    return cast(T, _step_result(journal, entry, hint))
+
+
+def _step_result(journal: DeclaredJournal | UndeclaredJournal, entry: Document, hint: Any) -> Any:
+    return decode_step(journal.unwrap(entry) if isinstance(journal, DeclaredJournal) else entry, hint)
 
 
 def sleep(name: str, duration: Wait) -> None:

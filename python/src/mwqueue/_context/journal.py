@@ -17,6 +17,7 @@ from typing import NamedTuple
 
 from .._base.errors import NotFound, Permanent, Stopped, Suspended
 from .._base.http import Document
+from .._base.warnings import AttemptWarnings
 from .open_transactions import OpenTransactions
 from .output import Output
 
@@ -89,8 +90,7 @@ class Journal:
         """Set when the function has ended, so that its remaining threads and tasks start no further calls."""
         self.is_cancelled = False
         """Set when a wait has raised `Cancelled`."""
-        self.warning = ""
-        """A warning for the attempt's record."""
+        self.warnings = AttemptWarnings()
         self.report: Document | None = None
         """Set if the attempt is suspended or stale. It overrides whatever the function returns or raises."""
 

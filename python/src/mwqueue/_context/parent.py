@@ -32,7 +32,6 @@ class Parent:
         self.token: str = job.get("token", "")
         self.backends: dict[object, Any] = {}  # maps a client's own backend to the backend with that token
         self.pid = os.getpid()
-        self.warning = ""  # for the attempt's record, because an application can disable loggers
         self._job, self._set_waiting = job, set_waiting
         self._lock = threading.RLock()  # The garbage collector can end a wait while the lock is held.
         self._waits = 0
@@ -66,8 +65,7 @@ class Parent:
             f"reusing the child {child} ({kind}) of an earlier attempt, so this submit creates no task; "
             'to create one in every attempt, submit inside "with mwqueue.without_reuse():"'
         )
-        if self._job.get("durable"):  # A 1.2 master rejects the field.
-            self.warning = self.warning or text
+        self.journal.warnings.add("reused child", text)
         return text
 
     def child_key(self, request: str) -> str:

@@ -41,23 +41,28 @@ class UndeclaredJournal(Journal):
         self._has_warned_of_transaction = False
         self._enqueued = ""  # see note_enqueue
 
-    def step(self, name: str, function: Callable[[], Any], hint: Any) -> Document:
+    def step(self, name: str, function: Callable[[], Any], hint: Any, identity: str) -> Document:
         key = self._begin("step", name)
         if key in self.entries:
             return self.accept(block_on(self._record(key, {})))
         with self._trying(key):
             value = encode_step(self, name, call_plain(name, function), hint)
-            reply = block_on(self._record(key, {"value": value}))
+            reply = block_on(self._record(key, self._result_fields(value, identity)))
         return self.accept(reply)
 
-    async def astep(self, name: str, function: Callable[[], Any], hint: Any) -> Document:
+    async def astep(self, name: str, function: Callable[[], Any], hint: Any, identity: str) -> Document:
         key = await self._abegin("step", name)
         if key in self.entries:
             return self.accept(await asyncio.wrap_future(self._record(key, {})))
         with self._trying(key):
             value = encode_step(self, name, await call_async(function), hint)
-            reply = await asyncio.wrap_future(self._record(key, {"value": value}))
+            reply = await asyncio.wrap_future(self._record(key, self._result_fields(value, identity)))
         return self.accept(reply)
+
+    def _result_fields(self, value: str, identity: str) -> Document:
+        if identity and self._job.get("durable"):  # A 1.2 master rejects the field.
+            return {"value": value, "detail": identity}
+        return {"value": value}
 
     def wait(self, kind: str, name: str, fields: Document) -> Document:
         entry = self.accept(block_on(self._record(self._begin(kind, name), fields)))
@@ -99,7 +104,7 @@ class UndeclaredJournal(Journal):
     def _called_in_transaction(self, problem: str) -> None:
         if not self._has_warned_of_transaction:
             self._has_warned_of_transaction = True
-            self._warn(problem)
+            self._warn("transaction", problem)
 
     def note_enqueue(self, handler: str) -> None:
         self._enqueued = handler
@@ -169,10 +174,10 @@ class UndeclaredJournal(Journal):
             delay = format_duration(max(0, reply.get("retry_after", 0)))
             self.report = {"outcome": "snoozed", "awaits": reply["awaits"], "retry_after": delay}
             if self._enqueued:  # This is not an error, because the function may skip the enqueue in a replay.
-                self._warn(f"a replay repeats the outbox enqueue of {self._enqueued}; move it into a step")
+                self._warn("outbox", f"a replay repeats the outbox enqueue of {self._enqueued}; move it into a step")
         elif reply.get("awaits") and self.report and (first := self.report.get("awaits")):
             remedy = "to wait for either, use durable=True and mwqueue.select"
-            self._warn(f"only {first} wakes the task, not {reply['awaits']}; {remedy}")
+            self._warn("concurrent waits", f"only {first} wakes the task, not {reply['awaits']}; {remedy}")
         if reply.get("done"):
             with self._lock:
                 self._trail.complete(reply)
@@ -202,15 +207,15 @@ class UndeclaredJournal(Journal):
         unreached = (each for each in self.entries if each.kind == "step" and each.n > self._calls["step", each.name])
         if later := next(unreached, None):
             self._warn(
+                "compensation",
                 f"the failed step {key.name!r} runs again although the later step {later.name!r} has finished; "
-                "if that step is a compensation, declare the function with durable=True"
+                "if that step is a compensation, declare the function with durable=True",
             )
 
-    def _warn(self, text: str) -> None:
-        """Log a warning. The first warning also goes into the attempt's record."""
+    def _warn(self, topic: str, text: str) -> None:
+        """Log a warning, and add it to the attempt's record."""
         _log.warning("%s", text)
-        if self._job.get("durable"):  # A 1.2 master rejects the field.
-            self.warning = self.warning or self.mask(text)
+        self.warnings.add(topic, text)
 
     def _note_failure(self, key: Key, error: BaseException, fields: Document) -> None:
         """Remember a failed call. It is stored when the task continues with another call."""

@@ -16,6 +16,7 @@ from .._base.errors import Cancelled, Permanent, Retry, Snooze
 from .._base.exception_groups import deciding_error, members
 from .._base.http import Document
 from .._base.options import format_duration
+from .._base.warnings import attempt_warnings
 from .._context.attempt_tasks import AttemptTasks
 from .._context.job import Job, async_scopes, handlers, middlewares, running_job
 from .._context.journal import Exchange, block_on, running_step
@@ -145,6 +146,7 @@ class Attempt:
     def _scope(self) -> Iterator[None]:
         job_token, output_token = running_job.set(self._job), captured.set(self.output)
         parent_token, step_token = running_parent.set(self._job._parent), running_step.set(None)
+        warnings_token = attempt_warnings.set(self._journal.warnings)
         try:
             with contextlib.ExitStack() as stack:
                 for middleware in middlewares:
@@ -170,6 +172,7 @@ class Attempt:
             running_parent.reset(parent_token)
             running_step.reset(step_token)
             captured.reset(output_token)
+            attempt_warnings.reset(warnings_token)
 
     def _encode(self, value: object) -> str:
         self._journal.raise_if_ended()  # The function has caught the suspension.
@@ -214,8 +217,8 @@ class Attempt:
 
     def _report(self, **fields: Any) -> Document:
         self._journal.is_closed = True
-        parent = self._job._parent
-        if warning := self._journal.warning or (parent and parent.warning):
-            fields["warning"] = warning
+        warning = str(self._journal.warnings)
+        if warning and self._job._job.get("durable"):  # A 1.2 master rejects the field.
+            fields["warning"] = self.output.sanitize(warning)
         took = max(0.0, time.perf_counter() - self._started)  # A test can move the clock back.
         return {**self.output.close(), **fields, "took": format_duration(took)}

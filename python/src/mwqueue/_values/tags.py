@@ -204,10 +204,12 @@ class Tagger:
             raise unsupported(value)
         if not is_allowed:
             raise _undeclared(name)
-        if self._classes is not None and is_model(cls) and (related := loaded_relationships(value)):
-            raise TypeError(
-                f"{name} would lose its relationship {related[0]!r}; pass its ID, or a model without a table"
-            )
+        if is_model(cls) and (related := loaded_relationships(value)):
+            if self._classes is not None:
+                raise TypeError(
+                    f"{name} would lose its relationship {related[0]!r}; pass its ID, or a model without a table"
+                )
+            warn(f"a {name} is stored without its relationship {related[0]!r}; use a model without a table")
         self.objects.append(value)
         plain, tag = self.split(state)
         return plain, ["class", name, tag, *(self.split(rest) if rest else ())]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+import inspect
 import json
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
@@ -13,13 +14,14 @@ from pathlib import PurePath
 from uuid import UUID
 
 from ..._base.http import Document
-from ..._context.journal import Key
+from ..._context.journal import Journal, Key
 from ..._values.codec import encode
 
 _ARGS, _KEY = " args=", " key="
 _DIGEST_LENGTH = 12
 _MAX_SUBJECT = 200 - len(_ARGS) - 2 * _DIGEST_LENGTH
 _BY_ARGUMENTS, _BY_ORDER = "arguments", "order"
+_Simple = str | int | Decimal | UUID | PurePath
 
 _rule = ContextVar("mwqueue.match", default="")
 
@@ -36,7 +38,8 @@ def match_by_arguments() -> contextlib.AbstractContextManager[None]:
 def match_by_order() -> contextlib.AbstractContextManager[None]:
     """Declare that a durable function's calls in the block keep their order, although their arguments can change.
 
-    A submit or a send gets the next entry of its handler or topic.
+    A submit or a send gets the next entry of its handler or topic. A step gets the next entry of its name, without
+    a warning.
     """
     return _using(_BY_ORDER)
 
@@ -66,8 +69,35 @@ def call_digest(arguments: object, own_id: str) -> str:
 def step_digest(args: tuple[object, ...], kwargs: Mapping[str, object]) -> str:
     """Return a digest of a step's simple arguments. Other arguments, such as connections, have no stable form."""
     named = [*enumerate(args), *sorted(kwargs.items())]
-    simple = [(name, value) for name, value in named if isinstance(value, str | int | Decimal | UUID | PurePath)]
+    simple = [(name, value) for name, value in named if isinstance(value, _Simple)]
     return digest(ascii(simple)) if simple else ""
+
+
+def is_identified(function: object, args: tuple[object, ...], kwargs: Mapping[str, object]) -> bool:
+    """Report whether `step_digest` covers a whole call. A closure or a bound method can hide a loop's item."""
+    is_top_level = inspect.isfunction(function) and "<" not in function.__qualname__
+    return is_top_level and all(isinstance(each, _Simple) for each in (*args, *kwargs.values()))
+
+
+def warn_if_in_doubt(journal: Journal, key: Key, identity: str, is_whole: bool) -> None:
+    """Warn if a replay may have given a step another call's outcome. See `step_digest` and `is_identified`."""
+
+    def is_replayed(entry: Document) -> bool:
+        return bool(entry.get("done") or (entry.get("failed") and not entry.get("rerun")))
+
+    previous, own, following = (journal.entries.get(key._replace(n=key.n + step), {}) for step in (-1, 0, 1))
+    # A failure has no identity, so it is no twin of a call with simple arguments.
+    follows_twin = is_replayed(previous) and _step_identity(previous) == identity
+    precedes_twin = is_replayed(own) and bool(following) and _step_identity(following) == identity
+    if _step_identity(own) not in ("", identity):
+        problem = f"the step {key.name!r} got the stored result of a call with other arguments"
+    elif (follows_twin or precedes_twin) and not is_whole:
+        problem = f"the calls of step {key.name!r} got their stored results by position"
+    else:
+        return
+    if _rule.get() != _BY_ORDER:
+        remedy = "put the item in the step's name, or use mwqueue.match_by_order() if the order is fixed"
+        journal.warnings.add("step of another item", f"{problem}, which is wrong if a loop's items change; {remedy}")
 
 
 class Mismatch(Exception):
