@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/record/earlykey"
 	"github.com/mwqueue/mw/internal/record/hookhealth"
 	"github.com/mwqueue/mw/internal/record/orderkey"
 	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
 )
 
 // A Summary is a short report on the whole cluster. Its JSON form is the output of "mw status".
@@ -119,7 +121,21 @@ func (d Direct) Summary(ctx context.Context) (Summary, error) {
 	s.addStore(d.StoreHealth(ctx))
 	s.addHookWarnings(hooks, o.Tasks)
 	s.Warnings = append(s.Warnings, d.webhookWarnings(ctx)...)
+	s.Warnings = append(s.Warnings, d.earlyKeyWarnings(ctx)...)
 	return s, ctx.Err()
+}
+
+// earlyKeyWarnings reports that the history has recently released an idempotency key early.
+func (d Direct) earlyKeyWarnings(ctx context.Context) []string {
+	s, err := d.client.Session(ctx)
+	if err != nil {
+		return nil
+	}
+	data, _, _ := s.Get(ctx, task.HistoryPath) // A cluster may have no history.
+	if text := earlykey.Parse(data).Warning(time.Now()); text != "" {
+		return []string{text}
+	}
+	return nil
 }
 
 // readBacklog fills in the active master's address and task counts, and returns its report on hooks.

@@ -107,7 +107,7 @@ func (p *pipeline) sendBlock(ctx context.Context, tasks []*finished) (unsent []*
 			blockOp = coordinator.CreateOp(path, data, coordinator.Persistent)
 		}
 		b := newBatch(s.tasks)
-		b.add(noTask, coordinator.SetOp(task.HistoryPath, s.total.Encode(), p.version), blockOp)
+		b.add(noTask, coordinator.SetOp(task.HistoryPath, p.h.encodeTotal(s.total), p.version), blockOp)
 		b.addDeletions(s.tasks, keyOps)
 		p.send(ctx, s, b.ops)
 		tasks, written = tasks[count:], s.block

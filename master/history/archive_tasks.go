@@ -21,6 +21,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/definition"
+	"github.com/mwqueue/mw/internal/record/earlykey"
 	"github.com/mwqueue/mw/internal/store/ledger"
 	"github.com/mwqueue/mw/internal/store/pastruns"
 	"github.com/mwqueue/mw/master/board"
@@ -45,6 +46,7 @@ type History struct {
 	blocks []task.Seq // block numbers in ascending order
 
 	definitions *definitionIndex
+	earlyKey    earlykey.Release
 
 	arrays    []keptArray // sorted by end time
 	protected protectedBlocks
@@ -380,9 +382,9 @@ func (b *batch) addDeletions(tasks []*finished, keyOps [][]coordinator.Op) {
 // totalOp returns the operation that writes the history's task and byte counts to /history.
 func (h *History) totalOp(total task.HistoryTotal) coordinator.Op {
 	if !h.exists {
-		return coordinator.CreateOp(task.HistoryPath, total.Encode(), coordinator.Persistent)
+		return coordinator.CreateOp(task.HistoryPath, h.encodeTotal(total), coordinator.Persistent)
 	}
-	return coordinator.SetOp(task.HistoryPath, total.Encode(), coordinator.AnyVersion)
+	return coordinator.SetOp(task.HistoryPath, h.encodeTotal(total), coordinator.AnyVersion)
 }
 
 func deleteOp(path string) coordinator.Op { return coordinator.DeleteOp(path, coordinator.AnyVersion) }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/bulk"
+	"github.com/mwqueue/mw/internal/record/earlykey"
 	"github.com/mwqueue/mw/internal/store/pastruns"
 	"github.com/mwqueue/mw/internal/sys/gopool"
 	"github.com/mwqueue/mw/master/keys"
@@ -47,6 +48,7 @@ func (h *History) loadBlocks(ctx context.Context) error {
 		return err
 	}
 	h.exists, h.total, h.blocks = true, task.ParseHistoryTotal(data), nil
+	h.earlyKey = earlykey.Parse(data)
 	for _, name := range names {
 		if n, ok := task.ParseHistoryBlock(name); ok {
 			h.blocks = append(h.blocks, n)
@@ -137,6 +139,7 @@ func (h *History) trimBlock(ctx context.Context, b storedBlock, isTooLarge func(
 		if err := h.recordRuns(ctx, b.tasks); err != nil {
 			return err
 		}
+		h.noteEarlyKeys(records[:len(records)/2])
 		before := b.tasks.Len()
 		if err := h.eraseFromBlock(ctx, b.n, older); err != nil || !isTooLarge() {
 			return err
@@ -148,6 +151,7 @@ func (h *History) trimBlock(ctx context.Context, b storedBlock, isTooLarge func(
 			break
 		}
 	}
+	h.noteEarlyKeys(b.tasks.Keyed())
 	return h.deleteStored(ctx, b)
 }
 

@@ -1,0 +1,52 @@
+package history
+
+import (
+	"encoding/json"
+	"strings"
+
+	"github.com/google/uuid"
+
+	"github.com/mwqueue/mw/internal/record/earlykey"
+	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/task"
+)
+
+// noteEarlyKeys remembers if the size limits are about to delete a recent task whose submitter relies on its
+// idempotency key. The next write of /history stores that release.
+func (h *History) noteEarlyKeys(leaving []task.Finished) {
+	now := h.now()
+	for _, f := range leaving {
+		if spec, _ := f.Known(); now.Sub(f.Ended) < earlykey.Period && hasPlainKey(spec) {
+			h.earlyKey = earlykey.Release{Task: string(f.ID), Ended: f.Ended, At: now}
+		}
+	}
+}
+
+// clientKey matches the keys that mw's API client, web UI and Python package generate in order to repeat one request.
+var clientKey = lazyregexp.New(`^(api-[0-9a-f-]{36}|ui(-\d+){4}|py-[0-9a-f]{24}|py-[0-9a-f]{32}-\d+-\d+)$`)
+
+// hasPlainKey reports whether a user has chosen the task's key, without a lifetime of its own.
+func hasPlainKey(spec task.Spec) bool {
+	if spec.Unique || spec.KeyFor > 0 || spec.StepOf != "" {
+		return false
+	}
+	key := caller.UnscopedKey(spec.Key)
+	if id, err := uuid.Parse(key); err == nil && id.Version() == 5 && spec.Parent != "" { // derived from the parent
+		return false
+	}
+	request, _, _ := strings.Cut(key, "/") // The tasks of a batch extend the key of their request.
+	return key != "" && (request == "" || task.HasKeyNode(request)) && !clientKey().MatchString(request)
+}
+
+// encodeTotal returns the data of /history.
+func (h *History) encodeTotal(total task.HistoryTotal) []byte {
+	if h.earlyKey.Task == "" {
+		return total.Encode()
+	}
+	data, _ := json.Marshal(struct { // Numbers, strings and the times of stored records always encode.
+		task.HistoryTotal
+		earlykey.Fields
+	}{total, earlykey.Fields{EarlyKey: h.earlyKey}})
+	return data
+}
