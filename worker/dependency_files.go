@@ -29,6 +29,7 @@ type inheritance struct {
 	sources map[task.ID]*fileSource
 	removed map[removal]bool
 	entries atomic.Int64
+	uploads []sourceInputs
 	withDir task.ID // a source that had no scratch directory, if any
 
 	inherits map[task.ID][]task.After     // the tasks from which each task has inherited directly
@@ -93,7 +94,7 @@ func (d dependencyReader) listFiles(ctx context.Context, after []task.After) (*f
 	if err != nil {
 		return nil, err
 	}
-	l := &fileList{passed: passed, removed: h.newestRemovals(), origins: make(map[blob.Name]fileOrigin)}
+	l := &fileList{passed: passed, removed: h.newestRemovals(), uploads: h.uploads, origins: make(map[blob.Name]fileOrigin)}
 	if l.warning, err = h.dropExpired(ctx, passed); err != nil {
 		return nil, err
 	}
@@ -135,6 +136,9 @@ func (h *inheritance) add(ctx context.Context, a task.After) error {
 	}
 	if spec.Dir != "" {
 		h.withDir = a.Task
+	}
+	if in := spec.Inputs; in != nil && in.Files+in.ElementFiles != "" {
+		h.uploads = append(h.uploads, sourceInputs{a.Task, in})
 	}
 	var all []task.Artifacts
 	lists := make(map[string]bool)

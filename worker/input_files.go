@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -69,6 +70,9 @@ func isPermanentInputError(err error) bool {
 // inputFailure decides the outcome of an attempt whose inputs could not be provided. See
 // start_errors.go.
 func inputFailure(ctx context.Context, err error) (task.Attempt, error) {
+	if errors.Is(err, errOtherFile) && ctx.Err() == nil {
+		return startFailure(&startError{exitNotExecutable, err})
+	}
 	err = fmt.Errorf("download the inputs: %w", err)
 	_, isLocal := errors.AsType[*os.PathError](err)
 	switch cause := context.Cause(ctx); {
@@ -117,11 +121,18 @@ func hasStoredArguments(spec task.Spec) bool {
 type fileList struct {
 	entries []blob.Entry
 	keys    map[blob.Ref]string
-	warning string // describes files that a chain of inheritance does not pass on
+	warning string // describes files that the command may expect, but does not receive
 
 	origins map[blob.Name]fileOrigin   // has only the inherited entries
 	passed  map[blob.Name][]passedFile // see [fileList.addPassed]
 	removed []removal                  // by earlier tasks of the chain
+	uploads []sourceInputs             // the dependencies' own inputs, which are not inherited
+}
+
+// sourceInputs are the inputs of a task whose files are inherited.
+type sourceInputs struct {
+	task task.ID
+	*task.Inputs
 }
 
 // add adds a manifest whose blobs are in the given namespace.
@@ -136,6 +147,8 @@ func (l *fileList) add(m blob.Manifest, key func(blob.Ref) string) {
 		}
 	}
 }
+
+func (l *fileList) addWarning(text string) { l.warning = strings.Trim(l.warning+"; "+text, "; ") }
 
 // neverRanIf returns errNeverRan if ctx is done, and otherwise nil.
 func neverRanIf(ctx context.Context) error {
@@ -203,13 +216,18 @@ func (w *Worker) listInputs(ctx context.Context, a *attempt) (l fileList, err er
 		l.origins, l.warning = maps.Clone(inherited.origins), inherited.warning
 		l.add(inherited.entries, func(ref blob.Ref) string { return inherited.keys[ref] })
 		l.addPassed(inherited.passed)
+		l.addWarning(w.omittedInputWarning(ctx, a, l.entries, inherited))
 		isRestored := func(r removal) bool { // by a direct dependency on an earlier writer
 			writer := l.origins[r.Path].Task
 			return writer != "" && task.CompareIDs(writer, r.Writer) <= 0
 		}
 		l.removed = slices.DeleteFunc(slices.Clone(inherited.removed), isRestored)
 	}
-	l.entries, err = blob.NewManifest(l.entries)
+	if l.entries, err = blob.NewManifest(l.entries); err != nil {
+		return l, err
+	}
+	warning, err := checkInputPaths(ctx, a, l)
+	l.addWarning(warning)
 	return l, err
 }
 
