@@ -51,6 +51,16 @@ type Scanner struct {
 	hashes  map[string]blob.Ref            // by local path
 	added   map[[2]string]bool             // the groups and paths that have been added
 	links   map[string]*filetree.HardLinks // by group
+
+	symlinks []symlink          // the links whose targets [Scanner.Finish] must check
+	shared   map[blob.Name]bool // see [Scanner.warnAboutBrokenLinks]
+}
+
+// A symlink is a symbolic link that works on this machine, and whose target is inside the scratch directory.
+type symlink struct {
+	local, target string
+	group         string
+	resolved      string // the target's path in the scratch directory
 }
 
 // Destination returns the path of an input in the scratch directory. A path below the current
@@ -156,8 +166,12 @@ func (w walk) visit(ctx context.Context, local, name string, info fs.FileInfo) (
 		e.Blob, err = w.hash(ctx, local)
 	case info.Mode().Type() == fs.ModeSymlink:
 		var target string
-		if target, err = os.Readlink(local); path.IsAbs(target) || !filepath.IsLocal(path.Join(path.Dir(name), target)) {
-			w.warnf("%s is a symbolic link to %s, which is not uploaded", local, target)
+		target, err = os.Readlink(local)
+		resolved := path.Join(path.Dir(name), target)
+		if path.IsAbs(target) || !filepath.IsLocal(resolved) {
+			w.warnf(brokenLinkFormat, local, target)
+		} else if _, err := os.Stat(local); err == nil {
+			w.symlinks = append(w.symlinks, symlink{local, target, w.group, resolved})
 		}
 		e.Link = blob.Name(target)
 	default:
@@ -191,6 +205,33 @@ func (w walk) visitDir(ctx context.Context, local, name string, e blob.Entry) er
 	return err
 }
 
+const brokenLinkFormat = "%s is a symbolic link to %s, which is not uploaded"
+
+// warnAboutBrokenLinks warns about links whose targets are in neither this manifest nor, for the files of
+// array elements, the preceding manifest of shared files.
+func (s *Scanner) warnAboutBrokenLinks() {
+	isLink := make(map[blob.Name]bool, len(s.entries)) // has every path
+	for _, e := range s.entries {
+		isLink[e.Path] = e.Link != ""
+	}
+	if s.links["."] != nil {
+		s.shared = isLink
+	}
+	// A path that passes through another link counts as present, because that link is checked too.
+	reaches := func(entries map[blob.Name]bool, name string) bool {
+		_, found := entries[blob.Name(name)]
+		for dir := path.Dir(name); dir != "." && !found; dir = path.Dir(dir) {
+			found = entries[blob.Name(dir)]
+		}
+		return found || name == "."
+	}
+	for _, l := range s.symlinks {
+		if !reaches(isLink, path.Join(l.group, l.resolved)) && !reaches(s.shared, l.resolved) {
+			s.warnf(brokenLinkFormat, l.local, l.target)
+		}
+	}
+}
+
 func (s *Scanner) warnf(format string, args ...any) {
 	if s.Warn != nil {
 		s.Warn(fmt.Sprintf(format, args...))
@@ -219,10 +260,11 @@ func (s *Scanner) hash(ctx context.Context, local string) (blob.Ref, error) {
 
 // Finish returns the manifest of the paths that have been added, and starts a new manifest.
 func (s *Scanner) Finish() (Set, error) {
-	defer func() { s.entries, s.sources, s.added, s.links = nil, nil, nil, nil }()
+	defer func() { s.entries, s.sources, s.added, s.links, s.symlinks = nil, nil, nil, nil, nil }()
 	if err := s.compact(); err != nil {
 		return Set{}, err
 	}
+	s.warnAboutBrokenLinks()
 	data := blob.Manifest(s.entries).Encode()
 	if len(data) > blob.MaxManifestBytes {
 		return Set{}, errTooMany
