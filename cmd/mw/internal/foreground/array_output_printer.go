@@ -15,8 +15,10 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/sys/dirid"
 	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
 
@@ -39,7 +41,8 @@ type ElementPrinter struct {
 	Tag        bool // prefix each line with the element's value
 	ShowValues bool // include the element's value in failure notices
 
-	Record Recorder // may be nil
+	Record   Recorder  // may be nil
+	Download *Download // if not nil, receives the files of each recorded element immediately
 
 	missing  []array.Range // elements whose output no worker returned; unsorted
 	partial  int           // number of elements with incomplete output
@@ -127,9 +130,17 @@ func (p *ElementPrinter) ReportMissing() error {
 // Print prints the output of the selected elements, and records the elements whose output is
 // missing.
 func (p *ElementPrinter) Print(ctx context.Context) error {
+	var recorded []retries.Span
 	missing, err := p.Client.ElementOutputs(ctx, p.Elements, func(e ops.ElementOutput, stdout, stderr io.Reader) error {
 		if p.Record == nil {
 			return p.printOne(ctx, e, stdout, stderr)
+		}
+		if e.Failed || e.Outcome == task.OutcomeDone {
+			span := retries.Span{Range: array.Range{First: e.Position, Last: e.Position}, Run: p.Elements.ID, Status: task.StatusDone}
+			if e.Failed {
+				span.Status = task.StatusFailed
+			}
+			recorded = append(recorded, span)
 		}
 		return p.recordOne(ctx, e, stdout, stderr)
 	})
@@ -144,7 +155,10 @@ func (p *ElementPrinter) Print(ctx context.Context) error {
 		p.warned = true
 		console.Notef("%s", cmdline.ErrorText(firstError(err)))
 	}
-	return nil
+	if p.Download == nil || len(recorded) == 0 {
+		return nil
+	}
+	return p.Download.saveEarly(ctx, p.Elements, recorded)
 }
 
 // firstError returns the first of several joined errors. An unreachable worker causes one error per

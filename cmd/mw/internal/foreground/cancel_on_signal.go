@@ -38,7 +38,8 @@ type Canceller struct {
 	Task   ops.Ref
 	Joined bool // another submit created the task, so signals must not cancel it
 
-	FetchDir string // receives the files of the finished task; optional
+	FetchDir string    // receives the files of the finished task; optional
+	Download *Download // the download into FetchDir, if it has already begun
 
 	Result atomic.Pointer[submit.Result] // set by [Attach]; nil if the user has stopped waiting
 

@@ -198,7 +198,7 @@ func submitEach(c *cli.Context, signals chan os.Signal, spec task.Spec, e submit
 	if err := recorder.open(); err != nil {
 		return err
 	}
-	return cmp.Or(submitArray(c, client, signals, spec, e, recorder.record), recorder.verdict())
+	return cmp.Or(submitArray(c, client, signals, spec, e, recorder), recorder.verdict())
 }
 
 // parseEach builds a spec from the flags and arguments, leaving the placeholders in the command as

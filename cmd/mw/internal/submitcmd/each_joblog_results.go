@@ -35,6 +35,10 @@ type jobRecorder struct {
 	logSize int64 // the bytes of an existing log to keep
 	log     *os.File
 
+	// unfetched holds the lines that wait for --fetch to download the element's files, by position.
+	// It is nil unless both --joblog and --fetch are set.
+	unfetched map[int]string
+
 	skippedFailures int // elements that --resume skips although they failed
 
 	results  string   // the value of --results
@@ -46,6 +50,9 @@ type jobRecorder struct {
 func newJobRecorder(c *cli.Context, spec task.Spec, columns []string, blocks [][]byte) (r *jobRecorder, left []array.Range, err error) {
 	path, appends := strings.CutPrefix(c.String("joblog"), "+")
 	r = &jobRecorder{spec: spec, logPath: path, results: c.String("results")}
+	if path != "" && c.String("fetch") != "" {
+		r.unfetched = make(map[int]string)
+	}
 	resumes := c.Bool("resume") || c.Bool("resume-failed")
 	switch {
 	case resumes && path == "":
@@ -168,6 +175,11 @@ func (r *jobRecorder) open() (err error) {
 	if r.log, err = os.OpenFile(r.logPath, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o666); err != nil {
 		return fmt.Errorf("--joblog: %w", err)
 	}
+	return r.Rollback()
+}
+
+// Rollback implements [foreground.FetchLog]. It removes the lines of this run from the log.
+func (r *jobRecorder) Rollback() (err error) {
 	if info, _ := r.log.Stat(); info != nil && info.Mode().IsRegular() {
 		err = r.log.Truncate(r.logSize)
 	}
@@ -177,14 +189,25 @@ func (r *jobRecorder) open() (err error) {
 	return err
 }
 
+// Commit implements [foreground.FetchLog].
+func (r *jobRecorder) Commit(position int) error {
+	line, found := r.unfetched[position]
+	if !found {
+		return nil
+	}
+	delete(r.unfetched, position)
+	_, err := r.log.WriteString(line)
+	return err
+}
+
 func (r *jobRecorder) close() {
 	if r.log != nil {
 		_ = r.log.Close() // each write has reported its own error
 	}
 }
 
-// record is a [foreground.Recorder]. It logs an element only after its output is stored, so that
-// --resume repeats an element whose output was lost.
+// record is a [foreground.Recorder]. It logs an element only after its output and its files are
+// stored, so that --resume repeats an element whose output or files were lost.
 func (r *jobRecorder) record(e ops.ElementOutput, print foreground.PrintFunc) error {
 	var stdout, stderr io.Writer = io.Discard, io.Discard
 	var files []*os.File
@@ -222,6 +245,10 @@ func (r *jobRecorder) record(e ops.ElementOutput, print foreground.PrintFunc) er
 	}
 	if e.Failed && j.Succeeded() { // for example, after a timeout
 		j.Exit = -1
+	}
+	if r.unfetched != nil {
+		r.unfetched[e.Position] = j.Line()
+		return nil
 	}
 	_, err = r.log.WriteString(j.Line())
 	return err

@@ -85,7 +85,7 @@ func checkElementOutput(c *cli.Context, spec task.Spec) error {
 
 // submitArray submits a job array and, unless --detach is given, waits for it in the foreground. A
 // signal during submission cancels c.Context; a later signal cancels the array.
-func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec task.Spec, e submit.Elements, record foreground.Recorder) error {
+func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec task.Spec, e submit.Elements, recorder *jobRecorder) error {
 	warnAboutPreemption(c.Context, client, spec)
 	var a ops.Selection
 	send := func() (_ ops.Ref, err error) {
@@ -107,7 +107,7 @@ func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec 
 	case err != nil:
 		return err
 	case ref.ID != a.ID:
-		return joinOther(c, client, signals, ref, record != nil)
+		return joinOther(c, client, signals, ref, recorder != nil)
 	case c.Bool("detach"):
 		if !a.Joined {
 			noteStart(spec)
@@ -117,7 +117,7 @@ func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec 
 	if a.Joined && spec.Key != "" && !c.IsSet("unique") { // A reused child task and --unique have their own notices.
 		console.Notef("%s with this key already exists; nothing new was submitted", a.ID)
 	}
-	return attachArray(c, client, signals, a, a.Joined && spec.Unique, record)
+	return attachArray(c, client, signals, a, a.Joined && spec.Unique, recorder)
 }
 
 // joinOther waits for an existing task that --unique has matched, although its command or its values differ.
@@ -141,10 +141,17 @@ func joinOther(c *cli.Context, client ops.Queue, signals chan os.Signal, ref ops
 }
 
 // attachArray waits for an array in the foreground. A signal does not cancel an array that was joined.
-func attachArray(c *cli.Context, client ops.Queue, signals chan os.Signal, a ops.Selection, joined bool, record foreground.Recorder) error {
-	p := &foreground.ElementPrinter{Client: client, Elements: a, Ordered: c.Bool("ordered"), Tag: c.Bool("tag"), ShowValues: len(a.Shape.Values) > 0, Record: record}
+func attachArray(c *cli.Context, client ops.Queue, signals chan os.Signal, a ops.Selection, joined bool, recorder *jobRecorder) error {
+	p := &foreground.ElementPrinter{Client: client, Elements: a, Ordered: c.Bool("ordered"), Tag: c.Bool("tag"), ShowValues: len(a.Shape.Values) > 0}
 	began := time.Now()
 	canceller := &foreground.Canceller{Client: client, FetchDir: c.String("fetch"), Task: a.Ref, Joined: joined}
+	if recorder != nil {
+		p.Record = recorder.record
+	}
+	if recorder != nil && recorder.unfetched != nil {
+		p.Download = foreground.NewDownload(client, canceller.FetchDir, recorder)
+		canceller.Download = p.Download
+	}
 	return foreground.AttachWith(context.WithoutCancel(c.Context), signals, canceller, true, func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error) {
 		p.Stdout, p.Stderr = stdout, stderr
 		hide := console.ShowProgress(ctx, func(ctx context.Context) (console.Progress, error) { return foreground.ArrayProgress(ctx, client, a) })

@@ -15,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/lostfiles"
 	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/urfave/cli/v2"
 )
@@ -93,6 +94,9 @@ Examples:
 			if !c.IsSet("attempt") && r.Attempts < t.Attempts {
 				console.Notef("%s: these are the files of attempt %d of %d (%s)", t.ID, r.Attempts, t.Attempts, r.Last.Outcome)
 			}
+			if r.Last.Outcome != task.OutcomeDone && c.IsSet("directory") {
+				console.Notef("warning: the attempt did not succeed, so its files may be incomplete")
+			}
 			return showFiles(c, foreground.TaskFiles(c.Context, client, r))
 		},
 	}
@@ -119,6 +123,9 @@ func (e elementSelection) files(c *cli.Context) error {
 	}
 	if counts.Left > 0 {
 		console.Notef("%s has not finished; only finished elements have files", e.ID)
+	}
+	if counts.Done+counts.Left < counts.All() && c.IsSet("directory") {
+		console.Notef("warning: some elements did not succeed, so their files may be incomplete")
 	}
 	return showFiles(c, foreground.ElementFiles(c.Context, e.client, e.Selection, how))
 }

@@ -224,10 +224,18 @@ func invalidIDError(c *cli.Context, arg string) error {
 	// The user may have typed name=NAME, which is the syntax of --after.
 	if name, is := strings.CutPrefix(arg, "name="); is && task.CheckSchedule(name) == nil && cmdline.FlagByName(c.Command.Flags, "name") != nil {
 		hint = fmt.Sprintf("to select tasks by name, use \"%s --name %s\"", c.Command.HelpName, name)
+	} else if isIDList(arg) {
+		hint = "task IDs have no ranges or lists; give each ID as its own argument, or select elements of an array, as in 42.1-3"
 	} else if task.CheckSchedule(arg) == nil {
 		hint = fmt.Sprintf("\"mw ps --name %s\" lists the tasks with that name", arg)
 	}
 	return &cmdline.Failure{Err: fmt.Errorf("invalid task ID %q: want 42, task-0000000042 or key=K", arg), Code: cmdline.ExitUsage, Hint: hint}
+}
+
+// isIDList reports whether an argument looks like several IDs, such as "1-3" or "1,2".
+func isIDList(arg string) bool {
+	numbers := strings.FieldsFunc(arg, func(r rune) bool { return r == '-' || r == ',' })
+	return len(numbers) > 1 && strings.Trim(arg, "0123456789-,") == ""
 }
 
 func printStatus(w io.Writer, t ops.Details, env bool) error {

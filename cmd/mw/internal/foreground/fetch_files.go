@@ -1,0 +1,271 @@
+package foreground
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/lostfiles"
+	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// A FetchLog records the elements that need not run again.
+type FetchLog interface {
+	// Commit records that the element's files are on this machine.
+	Commit(position int) error
+
+	// Rollback undoes all commits.
+	Rollback() error
+}
+
+// A Download implements --fetch for one task or array. It is not safe for concurrent use.
+type Download struct {
+	client ops.Queue
+	dir    string
+	log    FetchLog // may be nil
+
+	fetched map[int]bool    // the positions that saveEarly has downloaded
+	paths   map[string]bool // the files of these elements
+	written int
+
+	partial, kept []string // the files of unsuccessful runs that were written, and that were not written
+}
+
+// NewDownload returns a download into dir. The log may be nil.
+func NewDownload(client ops.Queue, dir string, log FetchLog) *Download {
+	return &Download{client: client, dir: dir, log: log, fetched: make(map[int]bool), paths: make(map[string]bool)}
+}
+
+// fetch implements --fetch for a finished task or array.
+func (s *Canceller) fetch(ctx context.Context, r submit.Result) error {
+	d := s.Download
+	if d == nil {
+		d = NewDownload(s.Client, s.FetchDir, nil)
+	}
+	switch {
+	case len(r.Last.Elements) > 0:
+		return d.report(d.saveArray(ctx, s.Task.ID))
+	case r.Last.Files > 0:
+		return d.report(d.save(ctx, TaskFiles(ctx, s.Client, r), func(string) task.Status { return r.Status }))
+	case lostfiles.Reason(r.Last) != "":
+		return fmt.Errorf("--fetch: %s: %s", r.ID, lostfiles.Reason(r.Last))
+	case r.Status == task.StatusDone:
+		console.Notef("%s left no files to fetch", r.ID)
+	}
+	return nil
+}
+
+// saveEarly downloads the files of elements that have just finished, so that the log can list the elements.
+// After a failure or a possible conflict, it leaves the elements to [Download.saveArray], which reports the cause.
+func (d *Download) saveEarly(ctx context.Context, run ops.Selection, spans []retries.Span) error {
+	runs := map[task.ID]ops.Selection{run.ID: run}
+	paths, err := listPaths(d.files(ctx, runs, spans))
+	if err != nil || slices.ContainsFunc(paths, func(path string) bool { return d.paths[path] }) {
+		return nil
+	}
+	for _, path := range paths {
+		d.paths[path] = true
+	}
+	if d.saveElements(ctx, runs, spans) != nil {
+		return nil
+	}
+	return d.commit(spans)
+}
+
+// saveArray downloads each element's files from the run that determines the element's state. That
+// run can be a retry if an idempotency key has matched an existing array.
+func (d *Download) saveArray(ctx context.Context, id task.ID) error {
+	o, err := d.client.Outcome(ctx, id)
+	if err != nil {
+		return err
+	}
+	if o.Elements == nil {
+		return fmt.Errorf("%s: %w", id, ops.ErrElementsGone)
+	}
+	runs := make(map[task.ID]ops.Selection)
+	for _, span := range o.Elements {
+		if _, known := runs[span.Run]; !known {
+			if runs[span.Run], err = d.client.Select(ctx, span.Run); err != nil {
+				return err
+			}
+		}
+	}
+	left := o.Elements
+	if len(d.fetched) > 0 {
+		_, err := listPaths(d.files(ctx, runs, o.Elements))
+		if errors.Is(err, submit.ErrFilesConflict) { // A run of only the other elements would hide the conflict.
+			return errors.Join(err, d.log.Rollback())
+		}
+		if err != nil && !errors.Is(err, submit.ErrFilesIncomplete) {
+			return err
+		}
+		left = d.notFetched(o.Elements)
+	}
+	if err := d.saveElements(ctx, runs, left); err != nil || d.log == nil {
+		return err
+	}
+	return d.commit(left)
+}
+
+func (d *Download) notFetched(spans []retries.Span) (left []retries.Span) {
+	for _, span := range spans {
+		for position := span.First; position <= span.Last; position++ {
+			if !d.fetched[position] {
+				left = append(left, retries.Span{Range: array.Range{First: position, Last: position}, Run: span.Run, Status: span.Status})
+			}
+		}
+	}
+	return left
+}
+
+func (d *Download) commit(spans []retries.Span) error {
+	for _, span := range spans {
+		for position := span.First; position <= span.Last; position++ {
+			d.fetched[position] = true
+			if err := d.log.Commit(position); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (d *Download) saveElements(ctx context.Context, runs map[task.ID]ops.Selection, spans []retries.Span) error {
+	byStatus := make(map[task.Status][]retries.Span)
+	for _, span := range spans {
+		byStatus[span.Status] = append(byStatus[span.Status], span)
+	}
+	// Elements with the same path have the same content, so the file is complete if one of them has succeeded.
+	unsuccessful := make(map[string]task.Status)
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(byStatus)), func(s task.Status) bool { return s == task.StatusDone })
+	for _, status := range append(others, task.StatusDone) {
+		if status == task.StatusDone && len(unsuccessful) == 0 {
+			break
+		}
+		paths, err := listPaths(d.files(ctx, runs, byStatus[status]))
+		if err != nil && !errors.Is(err, submit.ErrFilesIncomplete) {
+			return err
+		}
+		for _, path := range paths {
+			unsuccessful[path] = status
+		}
+	}
+	return d.save(ctx, d.files(ctx, runs, spans), func(path string) task.Status {
+		if status, found := unsuccessful[path]; found {
+			return status
+		}
+		return task.StatusDone
+	})
+}
+
+// files returns the files of some elements as one tree.
+func (d *Download) files(ctx context.Context, runs map[task.ID]ops.Selection, spans []retries.Span) FileSource {
+	ranges := make(map[task.ID][]array.Range)
+	for _, span := range spans {
+		ranges[span.Run] = append(ranges[span.Run], span.Range)
+	}
+	return func(contents bool, read func(submit.File, io.Reader) error) error {
+		seen := make(map[string]task.ID)
+		for _, id := range slices.SortedFunc(maps.Keys(ranges), task.CompareIDs) {
+			run := runs[id]
+			run.Ranges = ops.MergeRanges(slices.Clone(ranges[id]))
+			err := ElementFiles(ctx, d.client, run, ops.FileOptions{})(contents, func(f submit.File, content io.Reader) error {
+				if other, duplicate := seen[f.Path]; duplicate && !f.Mode.IsDir() {
+					return fmt.Errorf("%s and its retry %s both have a file named %q: %w", other, id, f.Path, submit.ErrFilesConflict)
+				}
+				seen[f.Path] = id
+				return read(f, content)
+			})
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// listPaths returns the paths of everything except directories.
+func listPaths(files FileSource) (paths []string, err error) {
+	err = files(false, func(f submit.File, _ io.Reader) error {
+		if !f.Mode.IsDir() {
+			paths = append(paths, f.Path)
+		}
+		return nil
+	})
+	return paths, err
+}
+
+// save writes the files, except for those that must not replace a local file. The statusOf function
+// returns the state of the task or element that has left a path.
+func (d *Download) save(ctx context.Context, files FileSource, statusOf func(path string) task.Status) error {
+	wanted := func(contents bool, read func(submit.File, io.Reader) error) error {
+		return files(contents, func(f submit.File, content io.Reader) error {
+			status := statusOf(f.Path)
+			if status == task.StatusDone || f.Mode.IsDir() {
+				return read(f, content)
+			}
+			if !mayReplace(filepath.Join(d.dir, f.Path), f, status) {
+				if contents {
+					d.kept = append(d.kept, f.Path)
+				}
+				return nil
+			}
+			if contents {
+				d.partial = append(d.partial, f.Path)
+			}
+			return read(f, content)
+		})
+	}
+	n, err := saveFiles(ctx, wanted, d.dir, true)
+	d.written += n
+	return err
+}
+
+// mayReplace reports whether the file of an unsuccessful run may be written to a local path. A failed run's
+// files are often wanted, such as a test report or a checkpoint. Its empty files are only opened redirections.
+func mayReplace(local string, f submit.File, status task.Status) bool {
+	existing, err := os.Lstat(local)
+	if err != nil || existing.Size() == 0 {
+		return true
+	}
+	return status != task.StatusCancelled && (f.Size > 0 || !f.Mode.IsRegular())
+}
+
+// report prints what the download has written, and returns err.
+func (d *Download) report(err error) error {
+	if err == nil || errors.Is(err, submit.ErrFilesIncomplete) {
+		noteWritten(d.written, d.dir)
+	}
+	if n := len(d.partial); n > 0 {
+		console.Notef("warning: %s from unsuccessful commands may be incomplete: %s", view.FileCountText(n), d.someNames(d.partial))
+	}
+	if n := len(d.kept); n > 0 {
+		console.Notef("warning: kept the earlier version of %s, because the command did not succeed: %s", view.FileCountText(n), d.someNames(d.kept))
+	}
+	return err
+}
+
+func (d *Download) someNames(paths []string) string {
+	text := ""
+	for i, path := range paths {
+		if i > 0 {
+			text += ", "
+		}
+		if i == MaxNamed {
+			return text + "…"
+		}
+		text += console.Abbreviate(filepath.Join(d.dir, path), 200)
+	}
+	return text
+}
