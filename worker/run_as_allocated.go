@@ -8,8 +8,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
+	"time"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/formerowner"
@@ -71,10 +73,9 @@ func (t *userTable) allocatedID(ctx context.Context, s *coordinator.Session, hol
 	return id, err
 }
 
-// prepareAllocated sets up an allocated account, with a private home and temporary directory.
+// prepareAllocated sets up an allocated account, except for its directories.
 func (t *userTable) prepareAllocated(owner string, id uint32) (*commandUser, error) {
-	homes := filepath.Join(t.dir.path, homesDir)
-	a, err := t.fixed.account.Derive(owner, id, filepath.Join(homes, strconv.Itoa(int(id))))
+	a, err := t.fixed.account.Derive(owner, id, filepath.Join(t.dir.path, homesDir, strconv.Itoa(int(id))))
 	if err != nil {
 		return nil, err
 	}
@@ -82,18 +83,7 @@ func (t *userTable) prepareAllocated(owner string, id uint32) (*commandUser, err
 	if err != nil {
 		return nil, err
 	}
-	if _, err := makePrivateDir(a, homes); err != nil {
-		return nil, err
-	}
-	tmp, err := makePrivateDir(a, filepath.Join(cmp.Or(lookupEnv(user.env, "TMPDIR"), "/tmp"), tempsDir))
-	if err != nil { // Anyone can take a name in /tmp.
-		tmp, err = makePrivateDir(a, filepath.Join(t.dir.path, tempsDir))
-	}
-	if err != nil {
-		return nil, err
-	}
-	user.env, user.isAllocated = append(user.env, "TMPDIR="+tmp), true
-
+	user.isAllocated = true
 	if err := a.Register(); err != nil {
 		if _, isLogged := t.unregistered.LoadOrStore(id, true); !isLogged {
 			t.cfg.Log.Warn().Str("user", a.Name).Uint32("uid", id).Err(err).
@@ -101,6 +91,25 @@ func (t *userTable) prepareAllocated(owner string, id uint32) (*commandUser, err
 		}
 	}
 	return user, nil
+}
+
+// withPrivateDirs returns a copy of an allocated user whose home and temporary directory exist. Every attempt needs
+// this call, because a cleaner such as systemd-tmpfiles deletes idle directories.
+func (t *userTable) withPrivateDirs(user commandUser) (*commandUser, error) {
+	if _, err := makePrivateDir(user.account, filepath.Join(t.dir.path, homesDir)); err != nil {
+		return nil, err
+	}
+	tmp, err := makePrivateDir(user.account, filepath.Join(cmp.Or(lookupEnv(user.env, "TMPDIR"), "/tmp"), tempsDir))
+	if err != nil { // Anyone can take a name in /tmp.
+		tmp, err = makePrivateDir(user.account, filepath.Join(t.dir.path, tempsDir))
+	}
+	if err != nil {
+		return nil, err
+	}
+	user.env = append(slices.Clip(user.env), "TMPDIR="+tmp)
+	// A cleaner must not treat the directory as idle while the attempt runs.
+	now := time.Now()
+	return &user, os.Chtimes(tmp, now, now)
 }
 
 // makePrivateDir returns a directory below parent that only the account can enter. The parent belongs to root, so

@@ -109,7 +109,14 @@ func (t *userTable) allocated(ctx context.Context, a *attempt) (*commandUser, er
 	if err != nil {
 		return nil, err
 	}
-	return t.cached(accounts.Isolated, holder, func() (*commandUser, error) { return t.prepareAllocated(holder, id) })
+	user, err := t.cached(accounts.Isolated, holder, func() (*commandUser, error) { return t.prepareAllocated(holder, id) })
+	if err != nil {
+		return nil, err
+	}
+	if user, err = t.withPrivateDirs(*user); err != nil {
+		return nil, t.decline(err)
+	}
+	return user, nil
 }
 
 // existing returns the machine's account with the given name.
