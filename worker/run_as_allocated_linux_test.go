@@ -86,6 +86,19 @@ func TestWorkerFollowsTheAccountMode(t *testing.T) {
 		t.Errorf("the calls of useradd were %q, want one for mw-ann", calls)
 	}
 
+	// A cleaner deletes the temporary directories. The second time, another user then takes their parent's name.
+	temps, useTemp := filepath.Join(tmp, "mw-tmp"), sealed(task.Spec{Owner: "ann", Shell: "stat -c %u:%a $(dirname $(mktemp))"})
+	for _, before := range []string{"true", "mkdir " + temps} {
+		if err := os.RemoveAll(temps); err != nil {
+			t.Fatal(err)
+		}
+		expect(task.Spec{Shell: before}, "")
+		expect(useTemp, fmt.Sprint(ann, ":700"))
+	}
+
+	// An earlier cluster has left an account with carol's name.
+	expect(sealed(task.Spec{Owner: "carol", Shell: "echo $USER"}), fmt.Sprint("mw_", idOf("carol")))
+
 	write := fmt.Sprintf("for f in ~/f $TMPDIR/f %s/f; do echo private >$f && echo $f; done", tmp)
 	files := strings.Fields(run(sealed(task.Spec{Owner: "ann", Shell: write})))
 	read := "cat " + strings.Join(files, " ") + " | wc -l"

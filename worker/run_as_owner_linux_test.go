@@ -21,6 +21,7 @@ case $1:$2 in
 passwd:ann | passwd:54001) echo ann:x:54001:54001::/home/ann:/bin/sh ;;
 passwd:bob) echo bob:x:54002:54002::/home/bob:/bin/sh ;;
 passwd:guest) echo guest:x:54003:54003::/:/bin/sh ;;
+passwd:mw-carol) echo mw-carol:x:54004:54004::/:/bin/sh ;;
 passwd:root) echo root:x:0:0::/root:/bin/sh ;;
 passwd:daemon) echo daemon:x:1:1::/:/bin/sh ;;
 *) exit 2 ;;

@@ -26,8 +26,13 @@ func (a *Account) Derive(owner string, id uint32, home string) (*Account, error)
 	holder, err := lookupUser(strconv.Itoa(int(id)))
 	switch {
 	case errors.Is(err, errNoEntry):
+		if _, err := lookupUser(derived.Name); err == nil { // for example, from an earlier cluster
+			derived.Name = numberedName(id)
+		}
 	case err != nil:
 		return nil, err
+	case holder.Username == numberedName(id):
+		derived.Name = holder.Username
 	case holder.Username != derived.Name:
 		return nil, fmt.Errorf("the Unix ID %d of %s belongs to the user %s on its machine; give that user another ID", id, owner, holder.Username)
 	}
@@ -41,10 +46,12 @@ func (a *Account) Derive(owner string, id uint32, home string) (*Account, error)
 func allocatedName(owner string, id uint32) string {
 	name := "mw-" + owner
 	if len(name) > maxNameLength || strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789_-") != "" {
-		return "mw_" + strconv.Itoa(int(id))
+		return numberedName(id)
 	}
 	return name
 }
+
+func numberedName(id uint32) string { return "mw_" + strconv.Itoa(int(id)) }
 
 // registering serializes the calls of useradd, which fails if it cannot lock /etc/passwd.
 var registering sync.Mutex

@@ -1,6 +1,7 @@
 // Package accounts stores which Unix accounts run the commands of a cluster's owners.
 //
 //	/accounts         the [Settings], which every worker that can switch users follows
+//	/accounts/seed    a random text, which makes the Unix IDs differ from those of other clusters
 //	/accounts/<uid>   the name of the owner that has this Unix ID
 //
 // Package formerowner records removed owners in the same directory. A later owner with such a name is stored as NAME#2, and so on.
@@ -9,6 +10,7 @@ package accounts
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
@@ -22,6 +24,8 @@ import (
 
 // Path is the znode that holds the settings.
 const Path = "/accounts"
+
+const seedPath = Path + "/seed"
 
 // A Mode determines the Unix account of a command that has a verified owner.
 type Mode string
@@ -88,6 +92,9 @@ func Write(ctx context.Context, s *coordinator.Session, settings Settings) error
 		if errors.Is(err, coordinator.ErrNoNode) {
 			_, err = s.Create(ctx, Path, data, coordinator.Persistent)
 		}
+		if err == nil { // Every backup that has the settings must have the seed too.
+			_, err = claim(ctx, s, seedPath, rand.Text())
+		}
 		if !errors.Is(err, coordinator.ErrNodeExists) {
 			return err
 		}
@@ -117,11 +124,15 @@ func AreMapped(idMap string) bool {
 }
 
 // Allocate returns the Unix user ID of an owner, and records it on first use. The search for a free ID starts at a
-// hash of the name. A cluster that was restored from an old backup therefore does not give a new owner the ID, and
-// the files, of an owner that it has forgotten.
+// hash of the cluster's seed and the name. A new owner therefore does not get the ID, and the files, of an owner that
+// a restored cluster has forgotten, or of another cluster's owner on the same machine.
 func Allocate(ctx context.Context, s *coordinator.Session, owner string) (uint32, error) {
-	for id := firstChoice(owner); ; id = FirstID + (id-FirstID+1)%IDs {
-		holder, err := claim(ctx, s, id, owner)
+	seed, err := claim(ctx, s, seedPath, rand.Text())
+	if err != nil {
+		return 0, fmt.Errorf("allocate a Unix ID for %s: %w", owner, err)
+	}
+	for id := firstChoice(seed, owner); ; id = FirstID + (id-FirstID+1)%IDs {
+		holder, err := claim(ctx, s, Path+"/"+strconv.FormatUint(uint64(id), 10), owner)
 		if err != nil {
 			return 0, fmt.Errorf("allocate a Unix ID for %s: %w", owner, err)
 		}
@@ -131,21 +142,20 @@ func Allocate(ctx context.Context, s *coordinator.Session, owner string) (uint32
 	}
 }
 
-func firstChoice(owner string) uint32 {
-	sum := sha256.Sum256([]byte(owner))
+func firstChoice(seed, owner string) uint32 {
+	sum := sha256.Sum256([]byte(seed + "/" + owner))
 	return FirstID + uint32(binary.BigEndian.Uint64(sum[:])%IDs)
 }
 
-// claim gives the ID to the owner unless it is taken, and returns the ID's holder.
-func claim(ctx context.Context, s *coordinator.Session, id uint32, owner string) (holder string, err error) {
-	path := Path + "/" + strconv.FormatUint(uint64(id), 10)
+// claim creates a znode with the given text unless it exists, and returns the znode's text.
+func claim(ctx context.Context, s *coordinator.Session, path, text string) (stored string, err error) {
 	data, _, err := s.Get(ctx, path)
 	if !errors.Is(err, coordinator.ErrNoNode) {
 		return string(data), err
 	}
-	_, err = s.Create(ctx, path, []byte(owner), coordinator.Persistent)
+	_, err = s.Create(ctx, path, []byte(text), coordinator.Persistent)
 	if !errors.Is(err, coordinator.ErrNodeExists) {
-		return owner, err
+		return text, err
 	}
 	data, _, err = s.Get(ctx, path)
 	return string(data), err
