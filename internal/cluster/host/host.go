@@ -8,7 +8,7 @@
 //	worker.access      on a server: the worker's access file
 //	authority          on a server: a copy of the authority, for "mw access issue"
 //	ca.pem             the CA's certificate, which is public
-//	admin-login.json   on the first host: the administrator's login
+//	admin-login.json   on a server: the administrator's login
 //	environment        variables for the systemd units
 //	server, master, worker, blobs   data directories
 //	drill              the copy of a backup, while "mw cluster restore --drill" runs
@@ -63,6 +63,8 @@ type Host struct {
 	NoWorker    bool     `json:"no_worker,omitempty"`
 	WorkerFlags []string `json:"worker_flags,omitempty"`
 	Systemd     bool     `json:"systemd,omitempty"`
+
+	earlierWorkerFlags []string // as [Open] has read them
 }
 
 // Open reads the settings in dir. If there are none, it returns a host with a new secret.
@@ -71,6 +73,7 @@ func Open(dir string) (*Host, error) {
 	if err := h.readJSON(settingsFile, h); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
+	h.earlierWorkerFlags = h.WorkerFlags
 	return h, nil
 }
 

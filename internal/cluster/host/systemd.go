@@ -65,7 +65,12 @@ func (u Units) Check(ctx context.Context) error {
 
 // Install writes, enables and starts the units. It restarts or reloads a running process only if its
 // settings or program have changed. The units receive the settings and S3 credentials among the given variables.
+// If a process cannot start, the earlier variables and worker flags stay in effect.
 func (u Units) Install(ctx context.Context, environ []string) error {
+	earlier, err := u.checkpoint()
+	if err != nil {
+		return err
+	}
 	if err := u.saveEnvironment(environ); err != nil {
 		return err
 	}
@@ -84,12 +89,7 @@ func (u Units) Install(ctx context.Context, environ []string) error {
 	if err := systemctl(ctx, append([]string{"reenable"}, names...)...); err != nil { // also reloads the units
 		return err
 	}
-	for _, process := range u.processes() {
-		if err := u.update(ctx, process); err != nil {
-			return err
-		}
-	}
-	return nil
+	return u.apply(ctx, earlier)
 }
 
 // write writes the units and the support files, and returns the units' names.

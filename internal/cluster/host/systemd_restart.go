@@ -19,6 +19,9 @@ const (
 	// reloadTimeout bounds the wait for a reload, which the worker postpones while a task transfers files.
 	reloadTimeout = 5 * time.Minute
 
+	// retryTimeout bounds the wait for a process whose first start has failed.
+	retryTimeout = 10 * time.Second
+
 	progressInterval = 30 * time.Second
 )
 
@@ -95,16 +98,21 @@ func (u Units) update(ctx context.Context, process string) error {
 	return u.restart(ctx, process)
 }
 
-// restart restarts or starts a process. systemd keeps trying after a failure, so only rejected settings are an error.
+// restart restarts or starts a process. It returns a [startFailure] if the process rejects its settings, or if systemd's
+// further tries fail too. A process does not wait for other hosts before it counts as started.
 func (u Units) restart(ctx context.Context, process string) error {
+	began := time.Now()
 	err := systemctl(ctx, "restart", unit.Name(process))
-	if err != nil && unitProperty(ctx, process, "ExecMainStatus") == fmt.Sprint(exitUsage) {
-		return fmt.Errorf("the %s has rejected its settings; see journalctl -u %s", process, unit.Name(process))
+	if err == nil || unitProperty(ctx, process, "LoadState") != "loaded" {
+		return err
 	}
-	if err != nil && unitProperty(ctx, process, "LoadState") == "loaded" {
-		return ctx.Err()
+	for deadline := time.Now().Add(retryTimeout); unitProperty(ctx, process, "ActiveState") != "active"; {
+		isRejected := unitProperty(ctx, process, "ExecMainStatus") == fmt.Sprint(exitUsage)
+		if isRejected || time.Now().After(deadline) || ctxtime.Sleep(ctx, 200*time.Millisecond) != nil {
+			return startFailure{process, lastError(ctx, process, began)}
+		}
 	}
-	return err
+	return nil
 }
 
 func (u Units) reloadWorker(ctx context.Context, wanted instance) error {

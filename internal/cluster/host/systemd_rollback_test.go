@@ -1,0 +1,72 @@
+package host
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/mwqueue/mw/internal/cluster/enroll"
+	"github.com/mwqueue/mw/internal/cluster/unit"
+)
+
+// fakeSystemctl rejects the start of a process that has a setting with the value "bad", and logs the other starts.
+const fakeSystemctl = `#!/bin/sh
+case "$1 $2 $3" in
+'restart mw-master'*) ! grep -q 'MASTER.*bad' "$HOST_DIR/environment" || exit 1 ;;
+'restart mw-worker'*) ! grep -q '"bad"' "$HOST_DIR/host.json" || exit 1 ;;
+*LoadState) echo loaded ;;
+*ExecMainStatus) echo 64 ;;
+*MainPID) echo 0 ;;
+esac
+[ $1 != restart ] || echo $2 >>"$HOST_DIR/started"
+`
+
+func TestFailedStartIsUndone(t *testing.T) {
+	bin := t.TempDir()
+	check(t, os.WriteFile(filepath.Join(bin, "systemctl"), []byte(fakeSystemctl), 0o700))
+	check(t, os.WriteFile(filepath.Join(bin, "journalctl"), []byte("#!/bin/sh\nprintf 'mw: invalid value\nmw: hint: none\nFailed.'"), 0o700))
+	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
+	cluster, err := enroll.NewCluster("h1", "127.0.0.1", time.Hour)
+	check(t, err)
+	all := []string{Agent, "server", "master", "worker"}
+	for _, tt := range []struct {
+		name, variable, flag string
+		before, after        []string // the installed processes
+		want, lastStart      string
+	}{
+		{"variable", "MW_MASTER_RETENTION=bad", "good", all, all, "the master cannot start: invalid value; the change of MW_MASTER_RETENTION was undone", "master"},
+		{"worker flag", "HOME=/", "bad", all, all, "the worker cannot start: invalid value; the change of the worker's flags was undone", "worker"},
+		{"first installation", "MW_MASTER_RETENTION=bad", "good", nil, all[:2], "the master cannot start: invalid value; the change of MW_MASTER_RETENTION was undone", "server"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			h := &Host{Dir: t.TempDir(), Name: "h1", Role: enroll.Server, WorkerFlags: []string{tt.flag}, earlierWorkerFlags: []string{"good"}}
+			t.Setenv("HOST_DIR", h.Dir)
+			u := Units{Host: h, Dir: t.TempDir(), Progress: func(string) {}}
+			check(t, errors.Join(h.Save(), h.writeJSON(grantFile, enroll.Grant{Cluster: cluster})))
+			for _, process := range all {
+				check(t, os.WriteFile(u.path(process), []byte(unit.HostHeader), 0o644))
+			}
+			check(t, u.saveEnvironment([]string{"MW_MASTER_RETENTION=2h", "MW_SERVER_WORDS=ruok"}))
+			earlier, err := u.checkpoint()
+			check(t, err)
+			earlier.installed = tt.before
+			check(t, u.saveEnvironment([]string{tt.variable}))
+
+			if err := u.apply(t.Context(), earlier); err == nil || err.Error() != tt.want {
+				t.Errorf("apply() = %v, want %s", err, tt.want)
+			}
+			now, err := u.checkpoint()
+			check(t, err)
+			if string(now.environment) != string(earlier.environment) || !slices.Equal(now.installed, tt.after) {
+				t.Errorf("the host has the units %v and the variables %s", now.installed, now.environment)
+			}
+			if started, _ := os.ReadFile(h.Path("started")); !strings.HasSuffix(string(started), unit.Name(tt.lastStart)+"\n") {
+				t.Errorf("the started units are %q, want the %s last", started, tt.lastStart)
+			}
+		})
+	}
+}
