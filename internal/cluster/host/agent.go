@@ -66,7 +66,7 @@ func (h *Host) RunAgent(ctx context.Context, log zerolog.Logger) error {
 	group.Go(func() error { return h.watchForRemoval(ctx) })
 	_ = retry(ctx, log, "cannot add this server to the ensemble yet", func() error {
 		if err := probe(ctx, self.Address, enroll.ClientPort); err != nil {
-			return err
+			return explainAddress(ctx, err, g, self)
 		}
 		return registry.EnsureMember(ctx, h.Name)
 	})

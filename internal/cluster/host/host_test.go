@@ -93,3 +93,20 @@ func TestDefaultMetricsPortNeverBlocksAStart(t *testing.T) {
 		}
 	}
 }
+
+func TestChangedAddressIsExplained(t *testing.T) {
+	// An IP address needs no lookup, and explainAddress does not connect to it.
+	moved, other := enroll.Member{Name: "h1", Address: "192.0.2.213"}, enroll.Member{Name: "h2"}
+	for want, members := range map[string][]enroll.Member{
+		`"mw cluster restore --address`: {moved},
+		`"mw cluster remove h1"`:        {moved, other},
+	} {
+		g := enroll.Grant{Cluster: enroll.Cluster{Members: members}}
+		if err := explainAddress(t.Context(), net.ErrClosed, g, moved); !errors.Is(err, net.ErrClosed) || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+	if err := explainAddress(t.Context(), net.ErrClosed, enroll.Grant{}, enroll.Member{Address: "127.0.0.2"}); err != net.ErrClosed {
+		t.Errorf("a loopback address: %v", err)
+	}
+}

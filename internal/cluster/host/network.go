@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -76,6 +77,30 @@ func CheckPorts(ctx context.Context, address string) error {
 		}
 	}
 	return nil
+}
+
+// explainAddress adds the likely cause to an error from a server's connection to itself, if no interface has the server's
+// address. That alone is no error, because a router may translate the address.
+func explainAddress(ctx context.Context, err error, g enroll.Grant, self enroll.Member) error {
+	if err == nil || enroll.IsLoopback(self.Address) {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	wanted, lookupErr := net.DefaultResolver.LookupIP(ctx, "ip", self.Address)
+	local, listErr := net.InterfaceAddrs()
+	isWanted := func(a net.Addr) bool {
+		network, ok := a.(*net.IPNet)
+		return ok && slices.ContainsFunc(wanted, network.IP.Equal)
+	}
+	if lookupErr != nil || listErr != nil || slices.ContainsFunc(local, isWanted) {
+		return err
+	}
+	remedy := fmt.Sprintf(`run "mw cluster remove %s" on another server, and join again`, self.Name)
+	if len(g.Members) == 1 {
+		remedy = `stop this host, and run "mw cluster restore --address NEW_ADDRESS"`
+	}
+	return fmt.Errorf("%w; this machine does not have the server's address %s; if the address has changed, %s", err, self.Address, remedy)
 }
 
 // probe returns an error unless the port accepts connections.

@@ -38,6 +38,9 @@ func (h *Host) checkReady(ctx context.Context) error {
 		cfg.Servers, cfg.CurrentServers = []string{net.JoinHostPort(self.Address, enroll.ClientPort)}, nil
 	}
 	s, err := coordinator.Connect(ctx, cfg)
+	if err != nil && isServer {
+		return explainAddress(ctx, err, g, self)
+	}
 	if err != nil {
 		return err
 	}
