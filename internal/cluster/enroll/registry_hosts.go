@@ -289,5 +289,11 @@ func (r *Registry) Remove(ctx context.Context, name string) error {
 	if errors.Is(err, coordinator.ErrNoNode) {
 		return unknown
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	if err := r.revokeFormerLogins(ctx); err != nil {
+		return fmt.Errorf(`%s was removed, but its login may be valid; run "mw token revoke %s": %w`, name, loginName(name), err)
+	}
+	return nil
 }

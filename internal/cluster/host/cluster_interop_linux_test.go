@@ -53,6 +53,9 @@ func TestInteropBedManualPage(t *testing.T) {
 	}
 	h1.Run("curl -fsS --cacert /var/lib/mw-cluster/ca.pem https://h2:7181/ https://" + h1.IP + ":7181/")
 	h1.Run("echo text > in; mw submit --nodes 4 --input in 'srun id -un' | grep -cE '^mw(-admin)?$' | grep 4")
+	hosts[1].Run("mw secret set PRIVATE <<< password; mw submit 'id -un' | grep -x mw-admin")
+	h1.Run("mw secret ls | grep 'PRIVATE *admin'")
+	w1.Run("mw secret set PUBLIC <<< password 2>&1 | grep 'can read PUBLIC'")
 	for _, h := range hosts {
 		if open := h.Try(`ss -Hltn | grep -Ev ':(2181|2888|718[1-4]|72..) '`).Stdout; open != "" || len(h.BlockedPorts()) > 0 {
 			t.Errorf("%s uses undocumented ports: %s %v", h.Name, open, h.BlockedPorts())

@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/cluster/enroll"
 	"github.com/mwqueue/mw/task"
+	"github.com/rs/zerolog"
 )
 
 // Grant returns the host's latest grant. Its revision is empty until the first host has stored the
@@ -89,6 +90,31 @@ func (h *Host) saveLogin(g enroll.Grant, token string) error {
 		return err
 	}
 	return h.writeJSON(LoginFile, login{APIURL(g), token, string(ca)})
+}
+
+// EnsureLogin gives a server the token of [enroll.Registry.Login], and reports whether it has written [LoginFile].
+func (h *Host) EnsureLogin(ctx context.Context, log zerolog.Logger) (isNew bool, err error) {
+	cfg, err := h.Coordinator()
+	if err != nil {
+		return false, err
+	}
+	registry := enroll.Open(cfg, log)
+	defer registry.Close()
+	var current login
+	_ = h.readJSON(LoginFile, &current) // A missing or damaged file is replaced.
+	var token string
+	err = retry(ctx, log, "cannot create this server's login yet", func() (err error) {
+		token, err = registry.Login(ctx, h.Name, current.Token)
+		return err
+	})
+	if err != nil || token == current.Token {
+		return false, err
+	}
+	g, err := h.Grant()
+	if err != nil {
+		return false, err
+	}
+	return true, h.saveLogin(g, token)
 }
 
 // APIURL returns the URLs of all masters, separated by commas.

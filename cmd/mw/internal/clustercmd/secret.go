@@ -13,6 +13,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/record/secret"
@@ -109,7 +110,15 @@ func setSecret(c *cli.Context) error {
 		return cmdline.Usagef(c, "secret %s: %v", name, err)
 	}
 	return connect.WithClient(c, func(client ops.Queue) error {
-		return client.SetSecret(c.Context, name, value, c.Bool("shared"))
+		if err := client.SetSecret(c.Context, name, value, c.Bool("shared")); err != nil {
+			return err
+		}
+		// An access file means that the cluster can have other users.
+		if _, file, _ := connect.AccessFile(c); file != nil && connect.Token(c.Context).Name == "" && !c.Bool("shared") {
+			console.Notef(`warning: every user's tasks can read %s, because you have no token; `+
+				`pass --shared to confirm that, or remove the secret and set it after "mw login"`, name)
+		}
+		return nil
 	})
 }
 

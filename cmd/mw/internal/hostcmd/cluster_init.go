@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/cluster/enroll"
@@ -208,10 +207,7 @@ func (m *machine) finishInit(ctx context.Context, c *cli.Context, store blobstor
 	if err := m.CreateLogin(ctx); err != nil {
 		return err
 	}
-	if err := link(m.Path(host.LoginFile), access.ConfigDir(), "login.json"); err != nil {
-		console.Notef("warning: you were not logged in: %v", err)
-	}
-	console.Notef(`the administrator's login is in %s; "mw ui" opens the web UI`, m.Path(host.LoginFile))
+	m.linkLogin()
 	cfg, err := m.Coordinator()
 	if err != nil {
 		return err

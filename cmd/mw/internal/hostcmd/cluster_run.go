@@ -134,6 +134,9 @@ func (m *machine) announce(ctx context.Context, c *cli.Context, finish func(cont
 			return err
 		}
 	}
+	if m.Role == enroll.Server {
+		m.logIn(ctx)
+	}
 	g, err := m.Grant()
 	if err != nil {
 		return err
@@ -144,4 +147,16 @@ func (m *machine) announce(ctx context.Context, c *cli.Context, finish func(cont
 	}
 	_, err = fmt.Fprintln(c.App.Writer, m.Name, "is ready")
 	return err
+}
+
+// logIn logs the user in as the administrator, unless the server has a valid login. A failure must not stop the host.
+func (m *machine) logIn(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	switch isNew, err := m.EnsureLogin(ctx, m.log); {
+	case err != nil:
+		console.Notef("warning: you were not logged in: %v; repeat the command", err)
+	case isNew:
+		m.linkLogin()
+	}
 }

@@ -244,6 +244,14 @@ func (m *machine) linkAccess() {
 	}
 }
 
+// linkLogin makes the host's login the default for the commands of the current user.
+func (m *machine) linkLogin() {
+	if err := link(m.Path(host.LoginFile), access.ConfigDir(), "login.json"); err != nil {
+		console.Notef("warning: you were not logged in: %v", err)
+	}
+	console.Notef(`the administrator's login is in %s; "mw ui" opens the web UI`, m.Path(host.LoginFile))
+}
+
 // link creates a symbolic link in dir. It replaces only a dangling link.
 func link(target, dir, name string) error {
 	if dir == "" {
