@@ -101,7 +101,7 @@ func (u Units) update(ctx context.Context, process string) error {
 // restart restarts or starts a process. It returns a [startFailure] if the process rejects its settings, or if systemd's
 // further tries fail too. A process does not wait for other hosts before it counts as started.
 func (u Units) restart(ctx context.Context, process string) error {
-	began := time.Now()
+	began, earlierPID := time.Now(), unitProperty(ctx, process, "MainPID")
 	err := systemctl(ctx, "restart", unit.Name(process))
 	if err == nil || unitProperty(ctx, process, "LoadState") != "loaded" {
 		return err
@@ -109,7 +109,7 @@ func (u Units) restart(ctx context.Context, process string) error {
 	for deadline := time.Now().Add(retryTimeout); unitProperty(ctx, process, "ActiveState") != "active"; {
 		isRejected := unitProperty(ctx, process, "ExecMainStatus") == fmt.Sprint(exitUsage)
 		if isRejected || time.Now().After(deadline) || ctxtime.Sleep(ctx, 200*time.Millisecond) != nil {
-			return startFailure{process, lastError(ctx, process, began)}
+			return startFailure{process, firstError(readJournal(ctx, process, began), earlierPID)}
 		}
 	}
 	return nil

@@ -1,7 +1,9 @@
 package host
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -27,14 +29,31 @@ func (f startFailure) Error() string {
 	return fmt.Sprintf("the %s cannot start: %s", f.process, f.reason)
 }
 
-// lastError returns the last error message that a process has printed since the given time.
-func lastError(ctx context.Context, process string, since time.Time) (message string) {
-	_ = exec.CommandContext(ctx, "journalctl", "--sync").Run() // Without it, the message may be missing.
+// readJournal returns the journal entries of a process's unit since the given time, as lines of JSON.
+func readJournal(ctx context.Context, process string, since time.Time) string {
+	_ = exec.CommandContext(ctx, "journalctl", "--sync").Run() // Without it, the last entries may be missing.
 	start := fmt.Sprintf("--since=@%d", since.Unix())
-	output, _ := exec.CommandContext(ctx, "journalctl", "--output=cat", start, "--unit="+unit.Name(process)).Output()
-	for line := range strings.Lines(string(output)) {
-		if text, ok := strings.CutPrefix(line, "mw: "); ok && !strings.HasPrefix(text, "hint: ") {
-			message = strings.TrimSpace(text)
+	output, _ := exec.CommandContext(ctx, "journalctl", "--output=json", start, "--unit="+unit.Name(process)).Output()
+	return string(output)
+}
+
+// firstError returns the last message of the first process that followed the one with the earlier PID. Later processes
+// may still be starting, so their last message need not be an error.
+func firstError(journal, earlierPID string) (message string) {
+	var failedPID string
+	for line := range strings.Lines(journal) {
+		var entry struct {
+			PID     string `json:"_PID"`
+			Message string `json:"MESSAGE"`
+		}
+		_ = json.Unmarshal([]byte(line), &entry) // A binary message stays empty.
+		text, isOwn := strings.CutPrefix(entry.Message, "mw: ")
+		if !isOwn || entry.PID == earlierPID || strings.HasPrefix(text, "hint: ") {
+			continue
+		}
+		failedPID = cmp.Or(failedPID, entry.PID)
+		if entry.PID == failedPID {
+			message = text
 		}
 	}
 	return message

@@ -25,10 +25,15 @@ esac
 [ $1 != restart ] || echo $2 >>"$HOST_DIR/started"
 `
 
+// fakeJournalctl prints the entries of the earlier process, of a failed start, and of a start that is under way.
+const fakeJournalctl = `#!/bin/sh
+printf '{"_PID":"%s","MESSAGE":"%s"}\n' 0 'mw: stopping' 7 'mw: a note' 7 'mw: invalid value' 7 'mw: hint: none' 1 Failed. 8 'mw: a note'
+`
+
 func TestFailedStartIsUndone(t *testing.T) {
 	bin := t.TempDir()
 	check(t, os.WriteFile(filepath.Join(bin, "systemctl"), []byte(fakeSystemctl), 0o700))
-	check(t, os.WriteFile(filepath.Join(bin, "journalctl"), []byte("#!/bin/sh\nprintf 'mw: invalid value\nmw: hint: none\nFailed.'"), 0o700))
+	check(t, os.WriteFile(filepath.Join(bin, "journalctl"), []byte(fakeJournalctl), 0o700))
 	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
 	cluster, err := enroll.NewCluster("h1", "127.0.0.1", time.Hour)
 	check(t, err)
