@@ -2,6 +2,8 @@ package zkserver
 
 import (
 	"cmp"
+	"crypto/sha1"
+	"encoding/base64"
 	"slices"
 	"strings"
 	"time"
@@ -370,7 +372,11 @@ func readWhoAmI(v *view, _ *wire.Decoder, b []byte) ([]byte, wire.Code) {
 		}
 		switch id.Scheme {
 		case schemeDigest:
-			user, _, _ = strings.Cut(user, ":")
+			name, digest, _ := strings.Cut(user, ":")
+			if len(digest) != base64.StdEncoding.EncodedLen(sha1.Size) {
+				continue // list a password once, although Config.DigestHash gives it a second identity
+			}
+			user = name
 		case schemeSuper:
 			user = ""
 		}

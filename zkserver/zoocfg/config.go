@@ -71,9 +71,8 @@ type Config struct {
 	SuperDigest   string
 	X509SuperUser string
 
-	// DigestHash is the hash function of the digest scheme. Zero means SHA-1.
+	// DigestHash is the hash function that digestAlg names, or zero.
 	DigestHash crypto.Hash
-	digest     digestSettings
 
 	// EnforceAuth rejects clients that have not authenticated with one of AuthSchemes.
 	EnforceAuth bool
@@ -127,15 +126,6 @@ type Config struct {
 	seen   map[string]int    // line number of each key that was set
 	values map[string]string // value of each key that was set
 }
-
-// digestSettings holds the keys that turn the digest scheme on or off.
-type digestSettings struct {
-	disabled bool // DigestAuthenticationProvider.enabled is false
-	provider bool // an authProvider.N key names the scheme's class
-}
-
-// DigestEnabled reports whether clients may authenticate with the digest scheme.
-func (c *Config) DigestEnabled() bool { return !c.digest.disabled || c.digest.provider }
 
 // Admin configures the AdminServer, which serves commands over HTTP.
 type Admin struct {

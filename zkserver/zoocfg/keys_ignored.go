@@ -126,6 +126,7 @@ var ignoredKeys = []key{
 	{name: "kerberos.removeHostFromPrincipal", instead: wholeName, equivalent: off},
 	{name: "kerberos.removeRealmFromPrincipal", instead: wholeName, equivalent: off},
 	{name: "kerberos.canonicalizeHostNames", instead: noKerberos, equivalent: off},
+	{name: "DigestAuthenticationProvider.enabled", instead: "passwords still grant access through digest ACL entries and superDigest: remove those to disable passwords", equivalent: on},
 	{name: "ssl.keyStore.password", instead: noPassword, equivalent: []string{""}},
 	{name: "ssl.keyStore.passwordPath", instead: noPassword, equivalent: []string{""}},
 	{name: "ssl.trustStore.password", instead: noPassword, equivalent: []string{""}},

@@ -83,10 +83,6 @@ var supportedKeys = []key{
 
 	{name: "DigestAuthenticationProvider.superDigest", aliases: []string{"superDigest"}, set: setSuperDigest},
 	{name: "DigestAuthenticationProvider.digestAlg", set: setDigestHash},
-	{name: "DigestAuthenticationProvider.enabled", set: func(c *Config, v string) error {
-		c.digest.disabled = v != "" && !strings.EqualFold(v, "true") // like Java's Boolean.parseBoolean
-		return nil
-	}},
 	{name: "X509AuthenticationProvider.superUser", set: text(func(c *Config) *string { return &c.X509SuperUser })},
 	{name: "enforce.auth.enabled", set: boolean(func(c *Config) *bool { return &c.EnforceAuth })},
 	{name: "enforce.auth.schemes", set: list(func(c *Config) *[]string { return &c.AuthSchemes })},
@@ -205,7 +201,7 @@ func decodeInt(v string) (int64, error) {
 // setDigestHash accepts the names of java.security.MessageDigest, which ignore case.
 func setDigestHash(c *Config, v string) error {
 	name := strings.ToUpper(v)
-	if name == "SHA" {
+	if name == "SHA" || name == "" {
 		name = "SHA1"
 	}
 	for _, hash := range []crypto.Hash{
@@ -217,7 +213,7 @@ func setDigestHash(c *Config, v string) error {
 			return nil
 		}
 	}
-	return errors.New("must be SHA-1, MD5, or a SHA-2 or SHA-3 algorithm such as SHA-256 or SHA3-256")
+	return adjustedValue("has no effect, so only SHA-1 digests grant access: use MD5, or a SHA-2 or SHA-3 algorithm such as SHA-256 or SHA3-256")
 }
 
 func setSuperDigest(c *Config, v string) error {

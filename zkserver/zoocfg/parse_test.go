@@ -100,6 +100,8 @@ func TestWarnings(t *testing.T) {
 		{"\n\nclientPrt=2181", "zoo.cfg:3: clientPrt is not known and has no effect: check its spelling"},
 		{"tickTime=1\ntickTime=2", "zoo.cfg:2: tickTime was already set on line 1: the last value is used"},
 		{"authProvider.1=com.acme.Provider", "zoo.cfg:1: authProvider.1 has no effect: its checks do not run, its clients cannot authenticate, and its ACL entries grant no access, because Java classes cannot be run here"},
+		{"DigestAuthenticationProvider.digestAlg=MD2", "zoo.cfg:1: DigestAuthenticationProvider.digestAlg has no effect, so only SHA-1 digests grant access: use MD5, or a SHA-2 or SHA-3 algorithm such as SHA-256 or SHA3-256"},
+		{"DigestAuthenticationProvider.enabled=false", "zoo.cfg:1: DigestAuthenticationProvider.enabled has no effect: passwords still grant access through digest ACL entries and superDigest: remove those to disable passwords"},
 		{"ssl.authProvider=acme", "zoo.cfg:1: ssl.authProvider has no effect: the provider's checks do not run, so every certificate from a trusted CA is admitted, with its subject as an x509 identity"},
 		{"server.1=a:1:2\nserver.1=b:1:2", "zoo.cfg:2: server.1 was already set: the last value is used. Each server needs its own number"},
 		{"admin.enableServer=maybe", `zoo.cfg:1: admin.enableServer is "maybe", must be true or false: using the default`},
@@ -122,7 +124,6 @@ func TestWarnings(t *testing.T) {
 func TestErrorsIncludeLineAndRemedy(t *testing.T) {
 	tests := []struct{ text, want string }{
 		{"a=b\ntickTime=2s", `zoo.cfg:2: tickTime is "2s", must be a number of milliseconds from 1 to 31536000000`},
-		{"DigestAuthenticationProvider.digestAlg=MD2", `zoo.cfg:1: DigestAuthenticationProvider.digestAlg is "MD2", must be SHA-1, MD5, or a SHA-2 or SHA-3 algorithm such as SHA-256 or SHA3-256`},
 		{"clientPort=70000", `zoo.cfg:1: clientPort is "70000", must be a port from 0 to 65535`},
 		{"standaloneEnabled=maybe", `zoo.cfg:1: standaloneEnabled is "maybe", must be true or false`},
 		{"clientPort=2181 # for clients", `must be a port from 0 to 65535; a comment needs a line of its own`},

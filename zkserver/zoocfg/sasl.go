@@ -53,9 +53,7 @@ func setAuthProvider(c *Config, class string) error {
 	switch strings.TrimPrefix(class, "org.apache.zookeeper.server.auth.") {
 	case "SASLAuthenticationProvider":
 		c.sasl.provider = true
-	case "DigestAuthenticationProvider":
-		c.digest.provider = true
-	case "", "IPAuthenticationProvider", "X509AuthenticationProvider":
+	case "", "DigestAuthenticationProvider", "IPAuthenticationProvider", "X509AuthenticationProvider":
 	default:
 		return adjustedValue("has no effect: its checks do not run, its clients cannot authenticate, and its ACL entries grant no access, because " + noClass)
 	}

@@ -86,7 +86,7 @@ func (s *settings) baseConfig() zkserver.Config {
 		MaxMultiMemory: s.MaxMultiMemory, MaxOutput: s.MaxOutputMemory,
 		Words: s.Words, File: zoocfg.Mask(s.text), SlowSync: s.FsyncWarning,
 		SnapshotEntries: s.SnapCount, SnapshotBytes: s.SnapBytes,
-		DigestHash: s.DigestHash, NoDigest: !s.DigestEnabled(),
+		DigestHash:  s.DigestHash,
 		SuperDigest: s.SuperDigest, SkipACL: s.SkipACL, SuperX509: s.X509SuperUser,
 		NoTTL: !s.TTLNodes, EnforceQuotas: s.EnforceQuota, ReconfigEnabled: s.Reconfig, OneVoter: !s.Standalone,
 		SweepInterval: s.ContainerCheck, SweepPerMinute: s.ContainersPerMinute, UnusedContainers: s.NeverUsedContainer,

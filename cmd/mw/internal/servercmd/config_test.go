@@ -280,26 +280,13 @@ func TestEmptyDataFlagKeepsDataDir(t *testing.T) {
 	}
 }
 
-func TestDigestKeys(t *testing.T) {
-	const key = "DigestAuthenticationProvider."
-	const provider = "authProvider.1=org.apache.zookeeper.server.auth.DigestAuthenticationProvider"
-	for _, tt := range []struct {
-		keys []string
-		hash crypto.Hash
-		off  bool
-	}{
-		{[]string{key + "digestAlg=SHA-256"}, crypto.SHA256, false},
-		{[]string{"zookeeper." + key + "digestAlg=sha3-256", key + "enabled=true"}, crypto.SHA3_256, false},
-		{[]string{key + "digestAlg=SHA1", key + "enabled=false"}, crypto.SHA1, true},
-		{[]string{key + "digestAlg=SHA-512/256", key + "enabled=false", provider}, crypto.SHA512_256, false},
+func TestDigestAlgorithmNames(t *testing.T) {
+	for name, want := range map[string]crypto.Hash{
+		"SHA-256": crypto.SHA256, "sha3-256": crypto.SHA3_256, "SHA1": crypto.SHA1, "SHA-512/256": crypto.SHA512_256, "MD2": 0,
 	} {
-		args := []string{"--data", t.TempDir()}
-		for _, k := range tt.keys {
-			args = append(args, "--set", k)
-		}
-		cfg, err := configure(t, args...)
-		if err != nil || cfg.DigestHash != tt.hash || !tt.hash.Available() || cfg.NoDigest != tt.off {
-			t.Errorf("%q: hash %v, off %t, %v", tt.keys, cfg.DigestHash, cfg.NoDigest, err)
+		cfg, err := configure(t, "--data", t.TempDir(), "--set", "DigestAuthenticationProvider.digestAlg="+name)
+		if err != nil || cfg.DigestHash != want {
+			t.Errorf("%s: hash %v, %v", name, cfg.DigestHash, err)
 		}
 	}
 }
