@@ -24,7 +24,7 @@ const apacheRecordFile = "APACHE"
 type apacheRecord struct {
 	Dirs []string  `json:"dirs,omitempty"` // the imported directories; empty if the server started without data
 	Zxid int64     `json:"zxid"`
-	Time time.Time `json:"time,omitzero"`
+	Time time.Time `json:"time,omitzero"` // of the last imported transaction, or of the start without data
 }
 
 // write stores the record durably in the data directory dir.
@@ -52,6 +52,15 @@ func readApacheRecord(dir string) (r apacheRecord, err error) {
 
 func (r apacheRecord) position() apache.Position { return apache.Position{Zxid: r.Zxid, Time: r.Time} }
 
+// provesOutdated reports whether ZooKeeper's data at now has a transaction that the data directory cannot
+// have. A member that started without data may have received all earlier transactions from its ensemble.
+func (r apacheRecord) provesOutdated(now apache.Position) bool {
+	if len(r.Dirs) == 0 {
+		return now.Time.After(r.Time)
+	}
+	return now.After(r.position())
+}
+
 // apacheDirs returns the directories in which Apache ZooKeeper stores its data with the same zoo.cfg.
 func (s *settings) apacheDirs() []string {
 	logs := cmp.Or(s.DataLogDir, s.DataDir)
@@ -74,10 +83,12 @@ func (s *settings) checkApacheData(dir string) error {
 	switch {
 	case err != nil:
 		s.warnf("dataDir", "could not be checked for newer data of Apache ZooKeeper: %v", err)
-	case recordErr == nil && now.After(record.position()):
+	case recordErr == nil && record.provesOutdated(now):
 		return &cmdline.Failure{Err: errors.New(describeNewerData(s.apacheDirs(), now, dir)), Code: cmdline.ExitUsage, Hint: remedy}
+	case recordErr == nil && len(record.Dirs) == 0 && now.Zxid != 0 && len(s.Servers) < 2:
+		s.warnf("dataDir", "has data that was not imported: %s; %s", describeNewerData(s.apacheDirs(), now, dir), remedy)
 	case recordErr != nil && now.Time.After(identity.ModTime()):
-		// A restore or release 1.2.0 has created the directory. A file's time is too weak a reason to refuse it.
+		// A restore, an import without the log or release 1.2.0 has created the directory. A file's time is too weak a reason to refuse it.
 		s.warnf("dataDir", "may be outdated: %s; %s", describeNewerData(s.apacheDirs(), now, dir), remedy)
 	}
 	return nil

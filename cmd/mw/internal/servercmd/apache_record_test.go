@@ -42,8 +42,10 @@ func TestNewerApacheDataIsDetected(t *testing.T) {
 	check("after the import", false, 0)
 	must(os.WriteFile(logFile, log, 0o600))
 	check("after ZooKeeper has run again", true, 1)
-	must(new(apacheRecord).write(dir))
-	check("on a member that started empty", true, 0)
+	must(apacheRecord{Time: time.Unix(1, 0)}.write(dir))
+	check("after ZooKeeper has run on a server that started empty", true, 0)
+	must(apacheRecord{Time: time.Date(2037, 1, 1, 0, 0, 0, 0, time.UTC)}.write(dir))
+	check("after older files were put back on a standalone server that started empty", false, 1)
 
 	must(os.Remove(filepath.Join(dir, apacheRecordFile)))
 	identity := filepath.Join(dir, "IDENTITY")
@@ -55,6 +57,28 @@ func TestNewerApacheDataIsDetected(t *testing.T) {
 	must(new(apacheRecord).write(dir))
 	must(os.Rename(filepath.Dir(logFile), filepath.Dir(logFile)+".old"))
 	check("after version-2 was moved away", false, 0)
+}
+
+func TestImportWithoutLogStartsBesideTheLog(t *testing.T) {
+	s := new(settings)
+	s.DataDir, s.DataLogDir = t.TempDir(), t.TempDir()
+	for _, dir := range []string{s.DataDir, s.DataLogDir} {
+		if err := os.CopyFS(dir, os.DirFS("../../../../zkserver/apache/testdata")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := os.Remove(filepath.Join(s.DataDir, "version-2", "log.1")); err != nil {
+		t.Fatal(err)
+	}
+	dir := filepath.Join(s.DataLogDir, DataFolder)
+	app := cmdline.NewApp(cmdline.Program{}, ServerCommand())
+	app.Writer, app.ErrWriter = io.Discard, io.Discard
+	if err := app.Run([]string{"mw", "server", "import", "--no-log", "--data", dir, s.DataDir}); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.checkApacheData(dir); err != nil {
+		t.Error(err)
+	}
 }
 
 func TestImportHintForEnsembleMember(t *testing.T) {

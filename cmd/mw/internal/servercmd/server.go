@@ -152,7 +152,8 @@ func runServer(c *cli.Context) error {
 		return portHint(err)
 	}
 	if given.startsEmpty {
-		if err := new(apacheRecord).write(cfg.Dir); err != nil {
+		record := apacheRecord{Time: time.Now().UTC()}
+		if err := record.write(cfg.Dir); err != nil {
 			log.Warn().Err(err).Msg("cannot record that this server has started without Apache ZooKeeper's data")
 		}
 	}

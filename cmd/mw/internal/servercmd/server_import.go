@@ -52,10 +52,7 @@ Examples:
 				console.Notef("warning: process %s has the log of %s open. If it is the ZooKeeper server, its later writes are not imported; stop it and import again", id, from)
 			}
 			// The record comes first, so that it never covers a write that the import has missed.
-			record, err := recordOf(from, cmp.Or(c.String("log-dir"), from))
-			if err != nil {
-				return err
-			}
+			record, recordErr := recordOf(from, cmp.Or(c.String("log-dir"), from))
 			state, err := readApache(c, from)
 			if errors.Is(err, apache.ErrDamaged) {
 				return cmdline.WithHint(err, "in an ensemble, import another member's data")
@@ -65,11 +62,6 @@ Examples:
 			}
 			for _, w := range state.Warnings {
 				fmt.Fprintln(c.App.ErrWriter, "mw: warning:", w)
-			}
-			if record.Time.IsZero() {
-				record.Zxid = state.Zxid // the log is empty, so the snapshot shows how far the import reaches
-			} else {
-				console.Notef("the log ends at %s; if ZooKeeper accepted writes after that, its newest log files are missing", describePosition(record.position()))
 			}
 			dropped := state.DropEphemerals()
 			t, err := state.Tree()
@@ -85,8 +77,14 @@ Examples:
 			if err := zkserver.Import(dir, t); err != nil {
 				return err
 			}
-			if err := record.write(dir); err != nil {
-				return err
+			// With --no-log, the user has given up the log, so its transactions must not prevent a start.
+			if !c.Bool("no-log") {
+				if recordErr == nil {
+					recordErr = finishRecord(record, state.Zxid, dir)
+				}
+				if recordErr != nil {
+					console.Notef("warning: the server will not refuse to start if ZooKeeper runs again: %v", recordErr)
+				}
 			}
 			_, err = fmt.Fprintf(c.App.Writer, "%s: %d znodes, zxid %#x; %d ephemeral znodes omitted\n%s", dir, t.Len(), t.LastZxid(), dropped, report)
 			return err
@@ -104,6 +102,16 @@ func recordOf(dataDir, logDir string) (apacheRecord, error) {
 	dirs := slices.Compact([]string{dataDir, logDir})
 	end, err := apache.ReadPosition(dirs...)
 	return apacheRecord{Dirs: dirs, Zxid: end.Zxid, Time: end.Time}, err
+}
+
+// finishRecord prints where the imported log ends, and stores the record in the data directory dir.
+func finishRecord(record apacheRecord, importedZxid int64, dir string) error {
+	if record.Time.IsZero() {
+		record.Zxid = importedZxid // the log is empty, so the snapshot shows how far the import reaches
+	} else {
+		console.Notef("the log ends at %s; if ZooKeeper accepted writes after that, its newest log files are missing", describePosition(record.position()))
+	}
+	return record.write(dir)
 }
 
 // readApache reads Apache ZooKeeper's snapshot and, unless --no-log is set, its log.
