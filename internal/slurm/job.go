@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/placement"
 	"github.com/mwqueue/mw/internal/record/usage"
@@ -197,7 +199,7 @@ func (j Job) ExitCode() (code, signal int) {
 	case !j.State.Ended():
 		return 0, 0
 	case a.Signal != "":
-		return 0, a.Exit - 128
+		return 0, cmp.Or(max(a.Exit-128, 0), int(unix.SignalNum(a.Signal))) // The API omits the code of a stopped attempt.
 	case a.Exit == 0 && j.State == Failed: // The job's record is not available.
 		return 1, 0
 	}

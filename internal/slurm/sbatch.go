@@ -181,6 +181,11 @@ func (s *Submission) addWarnings() {
 	if len(s.Job.Ignored) > 0 {
 		warn("ignored unsupported options: %.400s", strings.Join(s.Job.Ignored, ", "))
 	}
+	gpus := s.Job.Options["gpus"]
+	total, _ := strconv.Atoi(gpus[strings.LastIndexByte(gpus, ':')+1:])
+	if nodes := max(s.Spec.Nodes, 1); total%nodes != 0 {
+		warn("--gpus=%d is rounded up to %d, because each node gets the same number of GPUs", total, (total/nodes+1)*nodes)
+	}
 	if names := s.script.UnsetVariables(s.Job, s.Spec); len(names) > 0 {
 		warn("%s uses scheduler variables that will not be set: %.400s", s.script.Name, strings.Join(names, ", "))
 	}

@@ -81,6 +81,15 @@ func TestStates(t *testing.T) {
 	}
 }
 
+func TestExitCodeOfAStoppedAttempt(t *testing.T) {
+	for _, exit := range []int{143, 0} { // The API omits the code.
+		j := Job{State: Cancelled, Last: task.Attempt{Exit: exit, Signal: "SIGTERM"}}
+		if code, signal := j.ExitCode(); code != 0 || signal != 15 {
+			t.Errorf("with the code %d: got %d:%d, want 0:15", exit, code, signal)
+		}
+	}
+}
+
 func sampleJobs() []Job {
 	view := func(n task.Seq, state string, spec task.Spec, last task.Attempt) *ops.Task {
 		return new(ops.NewTask(submit.Task{ID: n.TaskID(), State: state, Spec: spec, Last: last, Submitted: now.Add(-time.Hour), Ended: last.Ended}, now))
@@ -237,6 +246,8 @@ func TestWarnings(t *testing.T) {
 		"echo ${SLURM_ARRAY_TASK_ID} $SLURM_CPUS_PER_TASK":                                                     "job.sh uses scheduler variables that will not be set: SLURM_ARRAY_TASK_ID, SLURM_CPUS_PER_TASK",
 		"#$ -cwd\n#$ -pe smp 4":         "job.sh line 2 starts directives for Grid Engine (SGE), which are ignored: -cwd, -pe smp 4",
 		"#SBATCH -N2\nls $SLURM_TMPDIR": "job.sh uses scheduler variables that will not be set: SLURM_TMPDIR",
+		"#SBATCH -N2 --gpus=3":          "--gpus=3 is rounded up to 4, because each node gets the same number of GPUs",
+		"#SBATCH -N2 --gpus=4":          "",
 		"#SLURM -N 2 --no-kill":         "ignored unsupported options: no-kill",
 		"true\n#PBS -N x":               "job.sh line 3 is a comment, not a directive, because it comes after the first command",
 	} {
