@@ -53,6 +53,7 @@ type Array struct {
 	unreported unreportedRanges
 	uncharged  uncharged.Counts
 	totals     usageTotals
+	warnings   warningTotals
 
 	// In blocked, the elements that wait for their counterparts are unfinished. It is nil for an array
 	// without a task.EachElement dependency.
@@ -76,7 +77,7 @@ func New(spec task.Spec, f Found, now time.Time) (*Array, error) {
 	a := &Array{
 		spec: spec, progress: array.NewProgress(spec.Array.Count), deaths: make(map[int]int), lastPart: -1,
 		unsaved: make(map[int]bool), savedIn: make(map[int]int), dead: make(map[array.Range]*death), stored: storedOf(f), isFresh: true,
-		uncharged: parseUncharged(f.Counts), totals: parseUsageTotals(f.Counts),
+		uncharged: parseUncharged(f.Counts), totals: parseUsageTotals(f.Counts), warnings: parseWarningTotals(f.Counts),
 	}
 	for k, data := range f.Blocks {
 		if k >= array.Blocks(spec.Array.Count) {

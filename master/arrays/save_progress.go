@@ -139,6 +139,7 @@ func (a *Array) Write(now time.Time) *Write {
 		}
 		w.Parts = append(w.Parts, p)
 		a.chargeReport(p)
+		a.warnings.add(p)
 		size += a.addResults(w, p)
 		return true
 	})

@@ -12,6 +12,7 @@ type countsRecord struct {
 	array.Counts
 	Uncharged uncharged.Counts `json:"uncharged,omitempty"`
 	usageTotals
+	warningTotals
 }
 
 func parseUncharged(data []byte) uncharged.Counts {
@@ -23,7 +24,7 @@ func parseUncharged(data []byte) uncharged.Counts {
 // encodeCounts returns the array's countsRecord. It first drops the attempts of finished elements.
 func (a *Array) encodeCounts() []byte {
 	a.uncharged = a.uncharged.Compact(func(first, last int) bool { return a.isFinished(array.Range{First: first, Last: last}) })
-	data, _ := json.Marshal(countsRecord{a.Counts(), a.uncharged, a.totals}) // cannot fail for finite numbers
+	data, _ := json.Marshal(countsRecord{a.Counts(), a.uncharged, a.totals, a.warnings}) // cannot fail for finite numbers
 	return data
 }
 

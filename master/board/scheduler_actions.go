@@ -89,6 +89,7 @@ type Move struct {
 	Because   Unit        // for Skip, the dependency whose condition was not met
 	Zxid      int64       // the zxid of the write, once a move that assigns a unit has completed; 0 if unknown
 	Why       string      // for Refuse, Skip and Replace, a message for users; for RemoveList, the cause of death; in a failed move, ZooKeeper's error
+	Warning   string      // for EndArray, the summary of the elements' warnings
 }
 
 // Kind is the type of a move.

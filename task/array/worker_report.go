@@ -49,6 +49,11 @@ type Part struct {
 	// ResultsStored is the number of reported elements for which [Letter.Ran] is true, and whose
 	// result is empty or is included in Results. See [Counts.HasAllResults].
 	ResultsStored int `json:"results_stored,omitempty"`
+
+	// Warned is the number of elements that succeeded with a warning. Warnings holds a few of those
+	// warnings, keyed by position.
+	Warned   int            `json:"warned,omitempty"`
+	Warnings map[int]string `json:"warnings,omitempty"`
 }
 
 // Span reports the states of consecutive elements, starting at the position in the First field.

@@ -19,7 +19,7 @@ func Reason(a task.Attempt) string {
 	switch {
 	case strings.Contains(a.Error, NotKept):
 		return a.Error
-	case strings.Contains(a.Warning, Unreadable):
+	case strings.Contains(a.Warning, Unreadable) && len(a.Elements) == 0: // An array only quotes its elements' warnings.
 		return a.Warning
 	}
 	return ""

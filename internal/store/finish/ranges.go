@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/record/elementwarnings"
 	"github.com/mwqueue/mw/internal/record/uncharged"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -184,6 +185,10 @@ func newPart(reports []*Range) array.Part {
 			p.Took += task.Duration(a.Took)
 			if !a.Letter.Ended() && a.Letter.Charged() < a.Number {
 				p.Uncharged = r.Uncharged.Report(p.Uncharged, a.Position)
+			}
+			if a.Letter == array.Done && a.Record != nil && a.Record.Warning != "" {
+				p.Warned++
+				p.Warnings = elementwarnings.Sample(p.Warnings).With(a.Position, a.Record.Warning)
 			}
 			result, ok := a.Result()
 			if ok && a.Letter.Ran() {

@@ -74,7 +74,7 @@ func AttachWith(ctx context.Context, signals chan os.Signal, stop *Canceller, st
 	if text := r.Explain(); text != "" && len(r.Last.Elements) == 0 { // Arrays print their own summary.
 		console.Notef("%s", text)
 	}
-	NoteWarning(r)
+	noteOwnWarning(r)
 	if stop.FetchDir == "" {
 		noteFiles(r)
 	}
@@ -211,6 +211,13 @@ func printResult(r submit.Result, stdout io.Writer) (err error) {
 
 // unsharedHosts holds the hosts whose unshared working directory has been reported.
 var unsharedHosts sync.Map
+
+// noteOwnWarning is like [NoteWarning], but ignores an array, whose warnings are printed with its elements' output.
+func noteOwnWarning(r submit.Result) {
+	if len(r.Last.Elements) == 0 {
+		NoteWarning(r)
+	}
+}
 
 // NoteWarning prints the warning of a task's last attempt, if it has one.
 func NoteWarning(r submit.Result) {

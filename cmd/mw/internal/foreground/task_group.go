@@ -125,7 +125,7 @@ func (c *Group) Attach(ctx context.Context, ref ops.Ref, spec task.Spec, label s
 			err = c.print(ctx, ref, r, turn, spec)
 		}
 		<-turn
-		NoteWarning(r)
+		noteOwnWarning(r)
 		switch {
 		case ctx.Err() != nil:
 		case errors.Is(err, ErrIncomplete):

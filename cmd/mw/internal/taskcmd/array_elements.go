@@ -143,6 +143,11 @@ func (e elementSelection) status(c *cli.Context) error {
 	if total := ops.Count(e.Ranges); total > len(l.Elements) {
 		console.Notef("%d of %d elements are shown", len(l.Elements), total)
 	}
+	for _, r := range l.Elements {
+		if r.Record != nil && r.Record.Warning != "" && cmdline.IsTableOutput(c) {
+			console.Notef("warning: %s: %s", r.ID, console.Abbreviate(r.Record.Warning, maxWarningText))
+		}
+	}
 	return cmdline.Listing[ops.Element]{
 		Rows:   l.Elements,
 		Header: []string{"ID", "STATE", "EXIT", "WORKER", "TOOK", "CPU", "MEMORY", "PROGRESS", "VALUE"},

@@ -376,6 +376,9 @@ func timestampText(t time.Time) string {
 	return t.Local().Format("2006-01-02 15:04:05.000 -07:00")
 }
 
+// maxWarningText is the displayed length of an attempt's warning, which can consist of several warnings.
+const maxWarningText = 3000
+
 // attemptText formats a finished attempt as one line.
 func attemptText(a task.Attempt) string {
 	text := a.How()
@@ -392,7 +395,7 @@ func attemptText(a task.Attempt) string {
 		text += ": " + console.Abbreviate(a.Error, 300)
 	}
 	if a.Warning != "" {
-		text += "; warning: " + console.Abbreviate(a.Warning, 300)
+		text += "; warning: " + console.Abbreviate(a.Warning, maxWarningText)
 	}
 	return text
 }

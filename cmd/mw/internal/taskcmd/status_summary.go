@@ -47,6 +47,9 @@ type statusSummary struct {
 	// others counts the failed tasks that belong to none of the tracked or shown failure groups.
 	others int
 
+	warned       int    // successful tasks with a warning
+	firstWarning string // names its task
+
 	firstFailed []ops.Task // at most maxJournalsRead
 	hasJournal  bool       // one of these tasks is a durable function
 }
@@ -84,6 +87,10 @@ func (d *statusSummary) add(t ops.Task) {
 		d.states[submit.StateRetried]++
 	} else {
 		d.states[view.StateWord(t)]++
+	}
+	if t.Group == ops.GroupDone && t.Last.Warning != "" {
+		d.warned++
+		d.firstWarning = cmp.Or(d.firstWarning, t.ID.Short()+": "+t.Last.Warning)
 	}
 	if t.Group != ops.GroupFailed {
 		return
@@ -137,6 +144,9 @@ func distinctiveWords(s task.Spec) []string {
 func (d *statusSummary) print(c *cli.Context) error {
 	out := c.App.Writer
 	fmt.Fprintln(out, stateCountsText(d.states))
+	if d.warned > 0 {
+		fmt.Fprintf(out, "%d done with a warning, such as %s\n", d.warned, console.Sanitize(console.Abbreviate(d.firstWarning, maxWarningText)))
+	}
 	if d.failed == 0 {
 		return nil
 	}

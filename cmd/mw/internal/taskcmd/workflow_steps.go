@@ -84,11 +84,27 @@ func printSteps(w io.Writer, workflow ops.Task, steps []ops.Step) error {
 		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\n", console.Sanitize(console.Abbreviate(s.Name, 40)), s.Task.ID.Short(),
 			console.Sanitize(console.Abbreviate(view.StateText(s.Task, now), 20)), took, console.Sanitize(stepDetails(s)))
 	}
+	printStepWarnings(tw, steps)
 	isReplaced := strings.HasPrefix(workflow.Last.Error, "replaced by ") // by a debounced submit
 	if workflow.Group == ops.GroupFailed || workflow.Group == ops.GroupClosed && !isReplaced {
 		fmt.Fprintf(tw, "\n%s\n", view.ResumeHint(workflow.ID))
 	}
 	return tw.Flush()
+}
+
+// printStepWarnings prints the steps' warnings in full, because the table shortens or omits them.
+func printStepWarnings(w io.Writer, steps []ops.Step) {
+	warned := slices.DeleteFunc(slices.Clone(steps), func(s ops.Step) bool { return s.Task.Last.Warning == "" })
+	if len(warned) > 0 {
+		fmt.Fprintln(w)
+	}
+	for _, s := range warned[:min(len(warned), maxStepRows)] {
+		text := fmt.Sprintf("warning: %s (%s): %s", s.Name, s.Task.ID.Short(), s.Task.Last.Warning)
+		fmt.Fprintln(w, console.Sanitize(console.Abbreviate(text, maxWarningText)))
+	}
+	if len(warned) > maxStepRows {
+		fmt.Fprintf(w, "%d more steps have warnings\n", len(warned)-maxStepRows)
+	}
 }
 
 func stepDetails(s ops.Step) string {
