@@ -29,6 +29,9 @@ var errOpenMPI = errors.New("the program uses Open MPI, which needs PMIx, but th
 
 var errRanAlone = errors.New("the program links MPI but has not used PMI-1, so each task has run alone: " + mpiRemedy)
 
+const mayHaveRunAloneWarning = "a step has loaded an MPI library that cannot use srun's PMI-1, " +
+	"so each task has run alone if it called MPI_Init: " + mpiRemedy
+
 // wantsPMI reports whether --mpi, or else the given value of SLURM_MPI_TYPE, allows PMI. It returns an
 // error for a type that srun does not provide, because each rank would run the whole computation alone.
 func (c CommandLine) wantsPMI(variable string) (bool, error) {
@@ -47,8 +50,9 @@ func (c CommandLine) wantsPMI(variable string) (bool, error) {
 // An mpiMonitor serves PMI to the ranks of a step, and detects when they must be stopped.
 type mpiMonitor struct {
 	server   *pmiServer
-	linksMPI bool        // a rank's executable links an MPI library
+	linkers  []string    // the executables that link an MPI library
 	programs []string    // the executables that import MPI_Init
+	loaded   []string    // the MPI libraries that ranks have loaded, except those of Open MPI
 	failure  *pmiFailure // the first failure
 }
 
@@ -80,7 +84,9 @@ func newMPIMonitor(name string, targets []step.Target, size int, dir string) (*m
 			if openMPILibrary().MatchString(library) {
 				return nil, errOpenMPI
 			}
-			m.linksMPI = m.linksMPI || mpiLibrary().MatchString(library)
+		}
+		if slices.ContainsFunc(libraries, mpiLibrary().MatchString) {
+			m.linkers = append(m.linkers, path)
 		}
 	}
 	m.server = newPMIServer(name, nodeOf)
@@ -132,6 +138,7 @@ func (m *mpiMonitor) observe(run *step.Run, e step.Event) (failed bool) {
 		}
 	case e.Exit != nil:
 		failure = m.server.Exited(e.Rank, e.Exit.Code)
+		m.noteLibraries(e.Exit.MPILibraries)
 	case e.IsStderr && slices.ContainsFunc(openMPIComplaints, func(text []byte) bool { return bytes.Contains(e.Data, text) }):
 		failure = &pmiFailure{Reason: errOpenMPI.Error(), Code: 1}
 	}
@@ -140,13 +147,42 @@ func (m *mpiMonitor) observe(run *step.Run, e step.Event) (failed bool) {
 	return failed
 }
 
+// noteLibraries records the libraries that a rank has loaded. It ignores Open MPI, which reveals a call of MPI_Init
+// with one of the openMPIComplaints.
+func (m *mpiMonitor) noteLibraries(paths []string) {
+	if slices.ContainsFunc(paths, func(path string) bool { return openMPILibrary().MatchString(filepath.Base(path)) }) {
+		return
+	}
+	for _, path := range paths {
+		if mpiLibrary().MatchString(filepath.Base(path)) && !slices.Contains(m.loaded, path) {
+			m.loaded = append(m.loaded, path)
+		}
+	}
+}
+
+// mayHaveRunAlone reports whether unconnected ranks have used an MPI library that cannot connect them. A call of
+// MPI_Init from an interpreter or another library leaves no other trace.
+func (m *mpiMonitor) mayHaveRunAlone() bool {
+	if m.failure != nil || m.server.IsUsed() {
+		return false
+	}
+	if len(m.loaded) > 0 {
+		return !slices.ContainsFunc(m.loaded, containsPMIClient)
+	}
+	return anyLacksPMI(m.linkers)
+}
+
 // ranAlone reports whether the ranks of an MPI program have never connected to each other.
-func (m *mpiMonitor) ranAlone() bool { return m.linksMPI && m.failure == nil && !m.server.IsUsed() }
+func (m *mpiMonitor) ranAlone() bool {
+	return len(m.linkers) > 0 && m.failure == nil && !m.server.IsUsed()
+}
 
 // lacksPMI reports whether a program's MPI library cannot use PMI-1. If the library can, unconnected ranks
 // have not called MPI_Init, as with --version or a serial mode, and their results are valid.
-func (m *mpiMonitor) lacksPMI() bool {
-	return slices.ContainsFunc(m.programs, func(path string) bool {
+func (m *mpiMonitor) lacksPMI() bool { return anyLacksPMI(m.programs) }
+
+func anyLacksPMI(programs []string) bool {
+	return slices.ContainsFunc(programs, func(path string) bool {
 		libraries, _ := exec.Command("ldd", path).Output() // Without the list, the step fails.
 		return !hasPMIClient(string(libraries))
 	})
@@ -160,12 +196,16 @@ func hasPMIClient(libraries string) bool {
 			continue
 		}
 		path, _, _ := strings.Cut(rest, " (0x")
-		code, _ := os.ReadFile(path)
-		if bytes.Contains(code, []byte("PMI_FD")) && bytes.Contains(code, []byte("pmi_subversion")) {
+		if containsPMIClient(path) {
 			return true
 		}
 	}
 	return false
+}
+
+func containsPMIClient(library string) bool {
+	code, _ := os.ReadFile(library)
+	return bytes.Contains(code, []byte("PMI_FD")) && bytes.Contains(code, []byte("pmi_subversion"))
 }
 
 // withoutPMI removes the variables that connect an enclosing step's rank to its own launcher.

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/mwqueue/mw/internal/launch/step"
 )
 
 // pmiClient is bash code that defines "ask REQUEST", which stores the reply in $reply.
@@ -70,6 +72,29 @@ func TestLibrariesWithPMIClient(t *testing.T) {
 		}
 		if got := hasPMIClient(libraries); got != want {
 			t.Errorf("%q: got %v", code, got)
+		}
+	}
+}
+
+func TestLoadedMPILibraries(t *testing.T) {
+	dir := t.TempDir()
+	for _, tt := range []struct {
+		name, code string
+		want       bool
+	}{
+		{"libmpi.so.12.2.0", "PMIx_Init", true},
+		{"libmpich.so.12", "PMI_FD\x00pmi_subversion", false},
+		{"libmpi.so.40.30.4", "PMIx_Init", false},
+		{"libmpir.so.23", "", false},
+	} {
+		path := dir + "/" + tt.name
+		if err := os.WriteFile(path, []byte(tt.code), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		m := &mpiMonitor{server: newPMIServer("1.0", []int{0, 0})}
+		m.observe(nil, step.Event{Exit: &step.Exit{MPILibraries: []string{path}}})
+		if got := m.mayHaveRunAlone(); got != tt.want {
+			t.Errorf("%s: mayHaveRunAlone = %v", tt.name, got)
 		}
 	}
 }

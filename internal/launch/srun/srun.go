@@ -41,6 +41,8 @@ type Process struct {
 	Stdin          *os.File
 	Stdout, Stderr io.Writer
 	Env            []string
+
+	Warn func(text string) // adds a warning to the job's attempt; may be nil
 }
 
 func (p Process) getenv(name string) string { return step.Getenv(p.Env, name) }
@@ -78,6 +80,14 @@ func (s *session) isOn(option, variable string) bool {
 func (s *session) notef(format string, args ...any) {
 	if !s.line.Has("quiet") {
 		fmt.Fprintf(s.Stderr, "srun: "+format+"\n", args...)
+	}
+}
+
+// warn reports that the job's results may be wrong. The option --quiet does not suppress the message.
+func (s *session) warn(text string) {
+	fmt.Fprintln(s.Stderr, "srun: Warning:", text)
+	if s.Warn != nil {
+		s.Warn(text)
 	}
 }
 
@@ -301,10 +311,12 @@ func (s *session) launch(key step.PrivateKey, targets []step.Target, stdin io.Re
 		return max(status.code, 1), err
 	case s.mpi != nil && s.mpi.failure != nil: // The other ranks' signals are only a consequence.
 		return s.mpi.failure.Code, errors.New(s.mpi.failure.Reason)
-	case s.mpi != nil && s.mpi.ranAlone() && status.code == 0:
-		if s.mpi.lacksPMI() { // A serial program can link MPI because of a library such as HDF5.
-			return 1, errRanAlone
-		}
+	case s.mpi == nil || status.code != 0:
+	case s.mpi.ranAlone() && s.mpi.lacksPMI(): // A serial program can link MPI because of a library such as HDF5.
+		return 1, errRanAlone
+	case s.mpi.mayHaveRunAlone():
+		s.warn(mayHaveRunAloneWarning)
+	case s.mpi.ranAlone():
 		fmt.Fprintln(s.Stderr, "srun: Warning:", errRanAlone)
 	}
 	return status.code, nil

@@ -94,6 +94,10 @@ type Exit struct {
 	Code   int    // 128 plus the signal's number if Signal is set
 	Signal string // the description of the fatal signal, such as "killed"
 	Error  string // why the rank could not be started
+
+	// MPILibraries holds the paths of the libraries named libmpi* that the rank or a descendant was seen to load.
+	// It is set only for a node's first rank, in a step with PMI.
+	MPILibraries []string `json:",omitempty"`
 }
 
 type frame struct {

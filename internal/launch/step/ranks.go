@@ -99,8 +99,7 @@ func runRanks(s *stream, req *Request, stop <-chan struct{}) (code int, hungUp c
 			go p.pmi.relay(s, p.id, done)
 		}
 		exits.Go(func() {
-			_ = p.cmd.Wait()
-			exit := exitOf(p.cmd.ProcessState)
+			exit := p.wait(req.PMI && i == 0)
 			codes[i] = exit.Code
 			s.sendJSON(frameExit, p.id, exit)
 			if exit.Signal == "" {

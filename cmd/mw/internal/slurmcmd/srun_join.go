@@ -10,6 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
+	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/launch/srun"
 	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/ops"
@@ -83,5 +84,6 @@ func requestAgent(ctx context.Context, q ops.Queue, id string, key step.PrivateK
 }
 
 func ownProcess() srun.Process {
-	return srun.Process{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Env: os.Environ()}
+	warn := func(text string) { parent.Warn(os.Getenv("MW_REPORT"), text, text) }
+	return srun.Process{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Env: os.Environ(), Warn: warn}
 }
