@@ -30,6 +30,8 @@ type dependencyReader struct {
 	dir  string
 	spec *task.Spec // the dependent
 
+	onOmitted func(warning string) // see unlessOptional; may be nil, and is called concurrently
+
 	counterparts *counterparts // set while an element with a task.EachElement dependency is prepared
 }
 
@@ -73,6 +75,9 @@ func (d dependencyReader) unlessOptional(ctx context.Context, a task.After, err 
 	if err == nil || !d.CanOmit(ctx, d.spec, a, err) {
 		return err
 	}
+	if d.onOmitted != nil {
+		d.onOmitted(dependency.OmissionWarning(a.Task, err))
+	}
 	entries, err := os.ReadDir(d.dir)
 	for _, entry := range entries {
 		if strings.HasPrefix(entry.Name(), string(a.Task)) {
@@ -115,5 +120,12 @@ func (d dependencyReader) writeArray(ctx context.Context, a task.After, id task.
 func (a *attempt) warnIfInputMasked(r *task.Attempt) {
 	if a.maskedInput != "" {
 		r.Warning = strings.TrimPrefix(r.Warning+"; "+attempts.MaskedInputWarning(a.maskedInput), "; ")
+	}
+}
+
+// warnIfInputOmitted adds a warning to the record if a result is missing from $MW_AFTER.
+func (a *attempt) warnIfInputOmitted(r *task.Attempt) {
+	if a.omission != "" {
+		r.Warning = strings.TrimPrefix(r.Warning+"; "+a.omission, "; ")
 	}
 }

@@ -39,6 +39,7 @@ type spareAfterDir struct {
 	path string
 
 	maskedInput task.ID
+	omission    string
 }
 
 // take removes and returns the first directory that matches, or nil.
@@ -64,7 +65,7 @@ func (d *directory) releaseAfterDir(a *attempt) {
 		d.removeAfterDir(a.afterDir)
 		return
 	}
-	s := &spareAfterDir{a.tree, a.task, a.afterDir, a.maskedInput}
+	s := &spareAfterDir{a.tree, a.task, a.afterDir, a.maskedInput, a.omission}
 	d.spareAfter.mu.Lock()
 	defer d.spareAfter.mu.Unlock()
 	d.spareAfter.dirs = append(d.spareAfter.dirs, s)
@@ -88,7 +89,7 @@ func (w *Worker) prepareAfterDir(ctx context.Context, a *attempt) error {
 		if a.unit != nil { // a number that is unique in this worker replaces the attempt number
 			a.afterDir = w.dir.attemptPath(&attempt{task: a.task, number: int(w.dir.afterDirs.Add(1))}, afterSuffix)
 			if s := w.dir.spareAfter.take(func(s *spareAfterDir) bool { return s.tree == a.tree && s.task == a.task }); s != nil {
-				a.afterDir, a.maskedInput = s.path, s.maskedInput
+				a.afterDir, a.maskedInput, a.omission = s.path, s.maskedInput, s.omission
 			}
 		}
 	}
@@ -101,8 +102,9 @@ func (w *Worker) prepareAfterDir(ctx context.Context, a *attempt) error {
 // writeAfterDir fills a.afterDir and its $MW_STEPS.
 func (w *Worker) writeAfterDir(ctx context.Context, a *attempt) error {
 	reader := w.dependencyReader(a)
-	var first sync.Once // Results are read concurrently.
+	var first, firstOmitted sync.Once // Results are read concurrently.
 	a.maskedInput, reader.OnMasked = "", func(id task.ID) { first.Do(func() { a.maskedInput = id }) }
+	a.omission, reader.onOmitted = "", func(text string) { firstOmitted.Do(func() { a.omission = text }) }
 	if a.unit == nil && a.spec.StepOf != "" {
 		reader.Preload(ctx, a.spec.After, a.recentSteps, a.assigned.Term)
 	}

@@ -53,6 +53,11 @@ func TestTaskReceivesDependencyResults(t *testing.T) {
 			t.Errorf("%s finds\n%s, want\n%s (%s)", spec, a.Stdout, want, a.Error)
 		}
 	}
+	cleanup := p.submit(`{"shell":"ls $MW_AFTER","finally":true,"after":[{"task":"task-0000000257","if":"any"}]}`)
+	p.assign(inst, cleanup, "")
+	if a, status := p.attempt(cleanup, 1); status != task.StatusDone || !strings.Contains(a.Warning, "without the result of task 257") {
+		t.Errorf("the finally step is %s with the warning %q", status, a.Warning)
+	}
 	for missing, why := range map[string]string{"task-0000000000": "no successful retry", "task-0000000257": "it had 4000 bytes", "task-0000000258": "has left the history"} {
 		id := p.submit(`{"shell":"true","after":[{"task":"` + missing + `"}]}`)
 		p.assign(inst, id, "")

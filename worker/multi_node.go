@@ -97,6 +97,7 @@ func (w *Worker) runOnNodes(live, ctx context.Context, a *attempt, deadline time
 		<-m.ended
 		r.CPUMillis, r.PeakMemory, failure = r.CPUMillis+m.last.CPUMillis, max(r.PeakMemory, m.last.PeakMemory), cmp.Or(failure, m.err)
 	}
+	warnAboutDiscardedFiles(members, &r)
 	// Ranks may fail before the death of their worker is detected, so that death overrides the exit code.
 	if failure == nil || cause != nil || err != nil && failure.outcome != task.OutcomeFailed {
 		return r, err
@@ -106,6 +107,23 @@ func (w *Worker) runOnNodes(live, ctx context.Context, a *attempt, deadline time
 		r.Exit = exitNotExecutable
 	}
 	return r, nil
+}
+
+// warnAboutDiscardedFiles adds a warning to a success if ranks have left files on further workers. The members must
+// have ended.
+func warnAboutDiscardedFiles(members []*member, r *task.Attempt) {
+	var names []string
+	for _, m := range members {
+		if m.last.LeftFiles {
+			names = append(names, task.InstanceName(m.instance))
+		}
+	}
+	if len(names) == 0 || r.Outcome != task.OutcomeDone {
+		return
+	}
+	const format = "the files that ranks left on %.100s were discarded, because only the first node's scratch directory is kept: " +
+		"use --here or --dir with a shared directory"
+	r.Warning = strings.TrimPrefix(r.Warning+"; "+fmt.Sprintf(format, strings.Join(names, ", ")), "; ")
 }
 
 // outlastCancellation makes the first worker of a multi-node task with a tolerance wait for all other workers after a
@@ -306,6 +324,7 @@ func (w *Worker) runShare(ctx context.Context, a *attempt) (fault error) {
 	}
 	_ = updateShare(watching, a, path, func(s *gang.Share) {
 		s.End, s.Error, s.CPUMillis, s.PeakMemory = end.End, end.Error, r.CPUMillis, r.PeakMemory
+		s.LeftFiles = r.Files > 0
 	})
 	select { // The first worker must be able to read the record.
 	case <-firstGone:

@@ -80,6 +80,7 @@ type attempt struct {
 	recentSteps *dependency.RecentSteps // the instance's recent steps
 
 	maskedInput task.ID // a dependency whose result in afterDir was changed by masking
+	omission    string  // the warning about a result that is missing from afterDir
 
 	counterparts *counterparts // set for an array with a task.EachElement dependency
 
@@ -291,6 +292,7 @@ func (w *Worker) execute(ctx context.Context, a *attempt) (task.Attempt, error) 
 	attempts.MaskRecord(a.mask, &r)
 	a.warnIfUnshared(&r)
 	a.warnIfInputMasked(&r)
+	a.warnIfInputOmitted(&r)
 	a.warnIfSecretMissing(&r)
 	w.storeOutput(live, a, &r)
 	r.Worker, r.Allocation = a.instance, w.allocation(a, r.Outcome)

@@ -127,6 +127,17 @@ type launch struct {
 	container         *container.Container
 }
 
+// leftFiles removes the unchanged inputs from the command's scratch directory, and reports whether anything remains.
+func (l *launch) leftFiles() bool {
+	if l.scratch == nil {
+		return false
+	}
+	if l.inputs != nil {
+		l.inputs.removeUnchanged()
+	}
+	return !l.scratch.isPristine()
+}
+
 // release removes everything that was set up for a command.
 func (w *Worker) release(l *launch) {
 	if l.container != nil {
@@ -197,9 +208,13 @@ func (w *Worker) awaitCommand(live, ctx context.Context, a *attempt, l *launch) 
 		requestMemory(&r, a.spec)
 	}
 	if a.isShare {
+		if l.leftFiles() {
+			r.Files = 1 // The files are not counted, because they are not kept.
+		}
 		return r, nil
 	}
 	a.recordJournal(end.cause, &r)
+	end.warnIfSignalSuspected(&r)
 	w.awaitReconnection(live, a, &r)
 	w.dir.outputs.Added(outputError(end.End), r.StdoutBytes, r.StderrBytes)
 	if r.Outcome == task.OutcomeFailed && !outOfMemory && r.Awaits == "" {

@@ -38,6 +38,16 @@ func (e *commandEnd) blame(shutdown error) {
 	}
 }
 
+const suspectedSignalWarning = "the command exited with 0 soon after a stop signal to its worker's processes; " +
+	"if the command received that signal too, its work may be incomplete"
+
+// warnIfSignalSuspected adds a warning to a success that may be the result of a signal from outside mw.
+func (e *commandEnd) warnIfSignalSuspected(r *task.Attempt) {
+	if e.SignalSuspected && !e.askedToExit && r.Outcome == task.OutcomeDone {
+		r.Warning = strings.TrimSuffix(suspectedSignalWarning+"; "+r.Warning, "; ")
+	}
+}
+
 // shutdownCauses lists the causes with which something other than mw stops a command.
 var shutdownCauses = []error{guard.ErrShutdown, errContainerStopped}
 

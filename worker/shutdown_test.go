@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -38,6 +39,16 @@ func TestDrainHandsBackAndFinishes(t *testing.T) {
 	}
 	p.awaitGone(task.WorkerPath(inst))
 	p.awaitGone(task.AssignmentsPath(inst))
+}
+
+func TestLongExitOnASignalThatMissesTheWorkerWarns(t *testing.T) {
+	cfg, p := serverAndDriver(t)
+	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})
+	id := p.submit("trap 'exit 0' TERM; sleep 0.1; kill $PPID $$; exit 1")
+	p.assign(p.instance("w1"), id, "")
+	if a, status := p.attempt(id, 1); status != task.StatusDone || !strings.Contains(a.Warning, "may be incomplete") {
+		t.Errorf("status %q, attempt %+v, want a success with a warning", status, a)
+	}
 }
 
 func TestStopInterruptsAndRecordsIt(t *testing.T) {

@@ -172,6 +172,25 @@ func TestStopDuringHoldKeepsTheOutcome(t *testing.T) {
 	}
 }
 
+func TestLongSignalThatMissesTheGuardIsSuspected(t *testing.T) {
+	t.Parallel()
+	l := newTestLauncher(t)
+	handling, pid, _ := startProgram(t, l, "exec sh prog")
+	plain, plainPID, _ := startProgram(t, l, "sh prog; true")
+	l.ExpectShutdown()
+	if _, cause := mustStart(t, l, script(t, "true")).Wait(t.Context(), time.Minute); cause != nil { // The guard has read the announcement.
+		t.Fatal(cause)
+	}
+	_ = syscall.Kill(pid, syscall.SIGTERM)
+	_ = syscall.Kill(plainPID, syscall.SIGTERM)
+	if e, cause := handling.Wait(t.Context(), time.Minute); cause != nil || e.Code != 0 || !e.SignalSuspected {
+		t.Errorf("with a handler: end %+v, cause %v, want a suspected success", e, cause)
+	}
+	if e, cause := plain.Wait(t.Context(), time.Minute); cause != nil || e.Code != 0 || e.SignalSuspected {
+		t.Errorf("without a handler: end %+v, cause %v, want a success", e, cause)
+	}
+}
+
 func TestHoldTime(t *testing.T) {
 	for _, tt := range []struct {
 		end       End

@@ -75,6 +75,10 @@ type End struct {
 	// does not include their children.
 	Leftovers int
 
+	// SignalSuspected is true if the command exited soon after a signal that may have reached it too, although the
+	// guard has detected no shutdown. An exit code of 0 may then come from the command's signal handler.
+	SignalSuspected bool
+
 	// Usage is zero if the command was not measured.
 	Usage procusage.Usage
 
@@ -186,6 +190,7 @@ const (
 	whyFinished
 	stdoutMasked
 	stderrMasked
+	signalSuspected
 )
 
 // leftoversShift places End.Leftovers above the flags, where older workers ignore it. They would
@@ -200,7 +205,7 @@ func (e *End) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, e.id)
 	why := bit(e.Revoked, whyRevoked) | bit(e.Warned, whyWarned) | bit(e.Unkillable, whyUnkillable) |
 		bit(e.Unstarted, whyUnstarted) | bit(e.finished, whyFinished) |
-		bit(e.Stdout.Masked, stdoutMasked) | bit(e.Stderr.Masked, stderrMasked)
+		bit(e.Stdout.Masked, stdoutMasked) | bit(e.Stderr.Masked, stderrMasked) | bit(e.SignalSuspected, signalSuspected)
 	b = binary.AppendUvarint(b, why|uint64(e.Leftovers)<<leftoversShift)
 	b = binary.AppendUvarint(b, uint64(e.Errno))
 	b = binary.AppendUvarint(b, bit(e.GuardFault, 1))
@@ -222,7 +227,7 @@ func (e *End) decode(b []byte) error {
 	id, why := p.uint(), p.uint()
 	*e = End{
 		id: id, Revoked: why&whyRevoked != 0, Warned: why&whyWarned != 0, Unkillable: why&whyUnkillable != 0, Leftovers: int(why >> leftoversShift),
-		Unstarted: why&whyUnstarted != 0, finished: why&whyFinished != 0,
+		Unstarted: why&whyUnstarted != 0, finished: why&whyFinished != 0, SignalSuspected: why&signalSuspected != 0,
 		Stdout: Output{Masked: why&stdoutMasked != 0}, Stderr: Output{Masked: why&stderrMasked != 0},
 		Errno: syscall.Errno(p.uint()), GuardFault: p.uint() != 0, Code: int(p.int()), Signal: syscall.Signal(p.int()),
 	}

@@ -151,6 +151,7 @@ func (g *guard) partEnded(c *child) {
 
 	g.mu.Lock()
 	delete(g.children, c.id)
+	c.end.SignalSuspected = time.Since(c.suspectedAt) < suspicionWindow
 	g.mu.Unlock()
 	g.events.send(appendFrame(nil, frameEnded, c.end.append))
 }

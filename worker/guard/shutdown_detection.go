@@ -26,6 +26,9 @@ const shutdownWindow = time.Second
 // confirmationWindow is how long after its own signal the guard waits for the owner to confirm a shutdown.
 const confirmationWindow = 3 * time.Second
 
+// suspicionWindow is how long a command is expected to need for handling the signal of a shutdown.
+const suspicionWindow = time.Minute
+
 // ownerNumber replaces the command number in a "signal" frame if the owner itself is stopping. Older guards
 // ignore that frame.
 const ownerNumber = 0
@@ -88,7 +91,7 @@ func (g *guard) syncSignals() {
 		}
 		g.shutdown.signaled = time.Now()
 		for _, c := range g.children {
-			c.holdUntil = g.shutdown.signaled.Add(confirmationWindow)
+			c.holdUntil, c.suspectedAt = g.shutdown.signaled.Add(confirmationWindow), g.shutdown.signaled
 		}
 		g.checkShutdownLocked()
 	}
@@ -102,6 +105,17 @@ func (g *guard) checkShutdownLocked() {
 	g.shutdown.began = time.Now()
 	for _, c := range g.children {
 		g.interruptLocked(c)
+	}
+}
+
+// suspectHandlersLocked marks the commands that handle SIGTERM when the owner begins to stop. The owner's signal may
+// reach them but miss the guard, and only the death of a command without a handler would reveal that.
+func (g *guard) suspectHandlersLocked() {
+	for _, c := range g.children {
+		isRunning := g.pids[c.pid] == c
+		if c.hadHandler || isRunning && proctree.HadHandler(c.pid, syscall.SIGTERM) {
+			c.suspectedAt = time.Now()
+		}
 	}
 }
 

@@ -27,8 +27,9 @@ var errResultsTooLarge = fmt.Errorf("the results of the dependencies exceed a re
 
 // sharedInputs holds the inputs that the elements of a range share, so that one request reads them once.
 type sharedInputs struct {
-	payload json.RawMessage
-	after   []api.DependencyResult
+	payload  json.RawMessage
+	after    []api.DependencyResult
+	omission string // the warning about a result that is missing from after
 
 	counterparts map[int][]byte // by element number; nil without an element-wise dependency
 	counterpart  int            // that dependency's index in after
@@ -49,7 +50,8 @@ func (w *Worker) loadInputs(ctx context.Context, j *job, shared **sharedInputs, 
 		*shared, err = w.readSharedInputs(ctx, j, ahead)
 	}
 	if in := *shared; err == nil {
-		if j.spec.Payload, j.after = in.payload, in.after; j.elements != nil {
+		j.spec.Payload, j.after, j.omission = in.payload, in.after, in.omission
+		if j.elements != nil {
 			err = w.loadElement(ctx, j, in)
 		}
 	}
@@ -91,6 +93,7 @@ func (w *Worker) readSharedInputs(ctx context.Context, j *job, ahead int) (*shar
 		}
 		exists, err := w.readResult(ctx, reader, a, &r, blobstore.MaxValue-size)
 		if reader.CanOmit(ctx, &j.spec, a, err) || errors.Is(err, errResultsTooLarge) && reader.OnlyOrders(ctx, &j.spec, a) {
+			in.omission = cmp.Or(in.omission, dependency.OmissionWarning(a.Task, err))
 			continue
 		}
 		if err != nil {

@@ -110,6 +110,9 @@ func (w *Worker) newRecord(ctx context.Context, j *job, in api.JobReport) (task.
 	mask := j.newMask()
 	r := task.Attempt{Outcome: task.Outcome(in.Outcome), Result: task.Tail(in.Result), Error: in.Error}
 	r.Warning = fmt.Sprintf("%.1000s", mask.Bytes([]byte(in.Warning)))
+	if j.omission != "" {
+		r.Warning = strings.TrimSuffix(j.omission+"; "+r.Warning, "; ")
+	}
 	attempts.MaskRecord(mask, &r)
 	switch {
 	case j.fault != nil: // A secret was removed while the job ran, so the report cannot be masked.

@@ -48,6 +48,11 @@ func (d Reader) CanOmit(ctx context.Context, spec *task.Spec, a task.After, err 
 	return IsPermanent(err) || IsDelayed(err) && d.OnlyOrders(ctx, spec, a)
 }
 
+// OmissionWarning returns the warning of a finally step that runs without a dependency's result.
+func OmissionWarning(dependency task.ID, cause error) string {
+	return fmt.Sprintf("the step ran without the result of task %s: %.200v", dependency.Short(), cause)
+}
+
 // IsDelayed reports whether an input has failed to load only because the blob store cannot provide it yet.
 func IsDelayed(err error) bool {
 	return errors.Is(err, blob.ErrUnavailable) || errors.Is(err, ErrNotUploaded)

@@ -45,6 +45,7 @@ type Share struct {
 	Error      string `json:"error,omitempty"` // set if End is Failed
 	CPUMillis  int64  `json:"cpu_ms,omitempty"`
 	PeakMemory int64  `json:"peak_memory,omitempty"`
+	LeftFiles  bool   `json:"left_files,omitempty"` // the worker has discarded files in its scratch directory
 }
 
 // An End is the reason why a worker's part in an attempt has ended.
