@@ -6,6 +6,7 @@ import pytest
 
 import mwqueue as mw
 from mwqueue._base.exception_groups import deciding_error
+from mwqueue._context.monitoring import is_failure
 
 ERRORS = {
     "permanent": mw.Permanent("declined"),
@@ -55,6 +56,11 @@ def test_retries(mw_inline, task, names, count):
 
 def test_a_snooze_uses_no_retry(mw_inline):
     assert selective.options(retries=0).submit(["snooze"]).result() is None
+
+
+def test_a_snooze_is_no_failure_in_traces():
+    assert not is_failure(ExceptionGroup("", [ERRORS["snooze"]]))
+    assert is_failure(ExceptionGroup("", [ERRORS["snooze"], ERRORS["bug"]]))
 
 
 def test_the_message_names_the_members(mw_inline):

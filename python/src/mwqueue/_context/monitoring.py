@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 
 from .._base.errors import Cancelled, Snooze, Suspended
+from .._base.exception_groups import members
 
 TRACE_PREFIX = "trace/"
 _MAX_LABELS, _MAX_LABEL_BYTES = 32, 1 << 10  # the master's limits for one task
@@ -30,7 +31,7 @@ flushers: list[Callable[[], None]] = []  # run before a worker's process exits o
 
 def is_failure(error: BaseException) -> bool:
     """Report whether an exception is a failure, as opposed to a pause or a durable function's cancellation."""
-    return not isinstance(error, Snooze | Suspended | Cancelled)
+    return not all(isinstance(each, Snooze | Suspended | Cancelled) for each in members(error))
 
 
 def trace_labels(label_sets: Iterable[Mapping[str, str]]) -> dict[str, str]:
