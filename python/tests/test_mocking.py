@@ -43,7 +43,7 @@ def test_autospec_needs_no_queue(monkeypatch):
 @pytest.mark.parametrize("classes", [REAL, (FakeDate, FakeDatetime)], ids=["real", "fake"])
 def test_dates_keep_their_types_under_freezegun(mw_inline, monkeypatch, classes, is_frozen):
     if is_frozen:  # freezegun replaces the classes in every module that has imported them.
-        for module in [module for name, module in sys.modules.items() if name.startswith("mwqueue.")]:
+        for module in [module for name, module in sys.modules.copy().items() if name.startswith("mwqueue.")]:
             for real, fake in zip(REAL, (FakeDate, FakeDatetime), strict=True):
                 if vars(module).get(real.__name__) is real:
                     monkeypatch.setattr(module, real.__name__, fake)
