@@ -15,7 +15,13 @@ from .._base.http import Document
 from .._context.attempt_tasks import TrackingExecutor
 from .._context.helper_threads import awaiting_thread
 from .._running.attempt import Attempt
-from .database_thread import WaitingThread, as_sync_caller, database_thread_of, use_database_thread
+from .database_thread import (
+    WaitingThread,
+    as_sync_caller,
+    database_thread_of,
+    start_with_connections,
+    use_database_thread,
+)
 
 
 class _Loops:
@@ -84,9 +90,9 @@ def run_attempt(attempt: Attempt) -> Document:
         if attempt.is_async:
             with _started(attempt, database_thread) as report:
                 return report.result()
+        if database_thread and (result := start_with_connections(database_thread, attempt.run)):
+            return result.result()
         context, call = contextvars.copy_context(), functools.partial(as_sync_caller, attempt.run)
-        if database_thread:
-            return database_thread.submit(context.run, call).result()
         if not callers_loop:
             return context.run(call)
         with ThreadPoolExecutor(1) as thread:  # A plain function may call asyncio.run, or use Django's ORM.
