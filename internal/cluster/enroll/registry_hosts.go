@@ -293,7 +293,7 @@ func (r *Registry) Remove(ctx context.Context, name string) error {
 		return err
 	}
 	if err := r.revokeFormerLogins(ctx); err != nil {
-		return fmt.Errorf(`%s was removed, but its login may be valid; run "mw token revoke %s": %w`, name, loginName(name), err)
+		return fmt.Errorf(`%s was removed, but a removed server's login may still be valid; repeat "mw cluster init" or "mw cluster join" on any server: %w`, name, err)
 	}
 	return nil
 }

@@ -11,8 +11,14 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// loginPrefix starts the names of the API tokens with which root is logged in on the servers.
-const loginPrefix = "mw-cluster@"
+// These prefixes have the same length, so a server's name fits after both or after neither.
+const (
+	// loginPrefix starts the names of the API tokens with which root is logged in on the servers.
+	loginPrefix = "mw-cluster@"
+
+	// successorPrefix starts the names of the tokens that replace the logins of removed servers.
+	successorPrefix = "mw-removed@"
+)
 
 func loginName(server string) string {
 	if task.CheckOwner(loginPrefix+server) != nil { // Host names can be longer than token names.
@@ -38,7 +44,7 @@ func (r *Registry) Login(ctx context.Context, server, current string) (string, e
 		}
 	}
 	tokens, name := auth.Store{Sessions: r.sessions, Log: r.log}, loginName(server)
-	if err := tokens.RevokeToken(ctx, name); err != nil && !errors.Is(err, auth.ErrNoToken) {
+	if err := revokeIfExists(ctx, tokens, name); err != nil {
 		return "", err
 	}
 	// The token takes over the tasks and schedules of an earlier server with this name.
@@ -51,7 +57,8 @@ func (r *Registry) Login(ctx context.Context, server, current string) (string, e
 	return secret, err
 }
 
-// revokeFormerLogins revokes the tokens from [Registry.Login] whose servers have been removed.
+// revokeFormerLogins revokes the tokens from [Registry.Login] whose servers have been removed. Their tasks and
+// schedules keep their rights.
 func (r *Registry) revokeFormerLogins(ctx context.Context) error {
 	store := auth.Store{Sessions: r.sessions, Log: r.log}
 	tokens, err := store.Tokens(ctx) // before the servers, because a server is listed before it has a token
@@ -64,12 +71,34 @@ func (r *Registry) revokeFormerLogins(ctx context.Context) error {
 	}
 	for _, token := range tokens {
 		isHolder := func(m Member) bool { return loginName(m.Name) == token.Name }
-		if !strings.HasPrefix(token.Name, loginPrefix) || slices.ContainsFunc(v.Members, isHolder) {
+		isLogin := strings.HasPrefix(token.Name, loginPrefix) && token.Owner == accounts.Admin && token.Role == auth.Admin
+		if !isLogin || slices.ContainsFunc(v.Members, isHolder) {
 			continue
 		}
-		if err := store.RevokeToken(ctx, token.Name); err != nil && !errors.Is(err, auth.ErrNoToken) {
+		if err := retireLogin(ctx, store, token.Name); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// retireLogin replaces a login with a token whose secret is discarded. The login is revoked last, so its tasks never
+// lack a valid token, and an interrupted call can be repeated.
+func retireLogin(ctx context.Context, store auth.Store, login string) error {
+	successor := auth.Token{Name: successorPrefix + strings.TrimPrefix(login, loginPrefix), Role: auth.Admin, Replaces: login}
+	// An earlier server with this name may have left a successor. The login has taken over that server's work.
+	if err := revokeIfExists(ctx, store, successor.Name); err != nil {
+		return err
+	}
+	if _, err := store.CreateToken(ctx, successor); err != nil && !errors.Is(err, auth.ErrTokenExists) {
+		return err
+	}
+	return revokeIfExists(ctx, store, login)
+}
+
+func revokeIfExists(ctx context.Context, store auth.Store, name string) error {
+	if err := store.RevokeToken(ctx, name); !errors.Is(err, auth.ErrNoToken) {
+		return err
 	}
 	return nil
 }

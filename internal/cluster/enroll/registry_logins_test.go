@@ -5,7 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/accounts"
 	"github.com/mwqueue/mw/task"
 )
@@ -42,4 +44,42 @@ func TestRootIsOneOwnerOnEveryServer(t *testing.T) {
 	}
 	must(verify(first))
 	must(0, task.CheckOwner(loginName(strings.Repeat("long.", 20)+"test")))
+}
+
+func TestRootsWorkOutlastsItsServer(t *testing.T) {
+	f, ctx := newFixture(t), t.Context()
+	verify := func(secret string) (*auth.Grant, error) { return auth.NewVerifier(f.sessions).Verify(ctx, secret) }
+	must(0, f.SetAccounts(ctx, accounts.Settings{Mode: accounts.Isolated}))
+	s := must(f.sessions.Session(ctx))
+	key := must(new(seal.KeyCache).Ensure(ctx, s))
+	must(s.Create(ctx, task.AssignmentsPath("w"), nil, coordinator.Persistent))
+	_, assignment, err := s.Get(ctx, must(s.Create(ctx, task.AssignmentPath("w", "task-0000000001"), nil, coordinator.Persistent)))
+	must(0, err)
+
+	var attempts []string // one attempt token for each login
+	expectRights := func(event string) {
+		t.Helper()
+		for i, secret := range attempts {
+			if g, err := verify(secret); err != nil || g.Owner != accounts.Admin || g.Role != auth.Admin {
+				t.Errorf("after %s, the task of login %d has the grant %+v, %v", event, i, g, err)
+			}
+		}
+	}
+	for _, isRemoved := range []bool{true, false, true} { // The second server is replaced without a removal.
+		must(f.send(f.token(Server), request("h2", Server)))
+		login := must(verify(must(f.Login(ctx, "h2", ""))))
+		attempts = append(attempts, key.AttemptToken(seal.Attempt{
+			Owner: accounts.Admin, Submitter: login.ID, Instance: "w", Assignment: "task-0000000001", Fence: assignment.Czxid,
+		}))
+		expectRights("a join")
+		if isRemoved {
+			must(0, f.Remove(ctx, "h2"))
+			expectRights("a removal")
+		}
+	}
+
+	must(auth.Store{Sessions: f.sessions}.RevokeWithWork(ctx, "mw-cluster@h2"))
+	if _, err := verify(attempts[2]); !errors.Is(err, auth.ErrUnauthenticated) {
+		t.Errorf("a task whose work was stopped: %v", err)
+	}
 }
