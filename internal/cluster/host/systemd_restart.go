@@ -1,8 +1,10 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -19,7 +21,7 @@ const (
 	// reloadTimeout bounds the wait for a reload, which the worker postpones while a task transfers files.
 	reloadTimeout = 5 * time.Minute
 
-	// retryTimeout bounds the wait for a process whose first start has failed.
+	// retryTimeout is the time in which systemd may try again to start a process whose first start has failed.
 	retryTimeout = 10 * time.Second
 
 	progressInterval = 30 * time.Second
@@ -106,13 +108,41 @@ func (u Units) restart(ctx context.Context, process string) error {
 	if err == nil || unitProperty(ctx, process, "LoadState") != "loaded" {
 		return err
 	}
-	for deadline := time.Now().Add(retryTimeout); unitProperty(ctx, process, "ActiveState") != "active"; {
-		isRejected := unitProperty(ctx, process, "ExecMainStatus") == fmt.Sprint(exitUsage)
-		if isRejected || time.Now().After(deadline) || ctxtime.Sleep(ctx, 200*time.Millisecond) != nil {
-			return startFailure{process, firstError(readJournal(ctx, process, began), earlierPID)}
-		}
+	hasStarted, err := awaitRetries(ctx, func(name string) string { return unitProperty(ctx, process, name) })
+	if err != nil {
+		return fmt.Errorf("the %s has not started yet: %w; see journalctl -u %s", process, err, unit.Name(process))
+	}
+	if !hasStarted {
+		return startFailure{process, firstError(readJournal(ctx, process, began), earlierPID)}
 	}
 	return nil
+}
+
+// awaitRetries reports whether systemd's further tries start a unit, whose properties the function returns. It waits
+// for the outcome of the try that is under way after [retryTimeout], because a slow start is not a failure.
+func awaitRetries(ctx context.Context, property func(name string) string) (hasStarted bool, err error) {
+	var lastPID string
+	for deadline := time.Now().Add(retryTimeout); ; {
+		pid := property("MainPID") // before the state, so that a process that starts in between counts as started
+		if property("ActiveState") == "active" {
+			return true, nil
+		}
+		if pid == "" {
+			return false, cmp.Or(ctx.Err(), errors.New("systemd does not answer"))
+		}
+		if property("ExecMainStatus") == fmt.Sprint(exitUsage) {
+			return false, nil
+		}
+		if time.Now().After(deadline) {
+			lastPID = cmp.Or(lastPID, pid)
+			if pid == "0" || pid != lastPID {
+				return false, nil
+			}
+		}
+		if err := ctxtime.Sleep(ctx, 200*time.Millisecond); err != nil {
+			return false, err
+		}
+	}
 }
 
 func (u Units) reloadWorker(ctx context.Context, wanted instance) error {

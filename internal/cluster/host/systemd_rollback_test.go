@@ -1,12 +1,15 @@
 package host
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/mwqueue/mw/internal/cluster/enroll"
@@ -71,6 +74,39 @@ func TestFailedStartIsUndone(t *testing.T) {
 			}
 			if started, _ := os.ReadFile(h.Path("started")); !strings.HasSuffix(string(started), unit.Name(tt.lastStart)+"\n") {
 				t.Errorf("the started units are %q, want the %s last", started, tt.lastStart)
+			}
+		})
+	}
+}
+
+func TestSlowStartIsNotAFailure(t *testing.T) {
+	for _, tt := range []struct {
+		name                string
+		lifetime, needs     time.Duration // until each try fails, and until a try has started
+		wantStart, wantsErr bool
+	}{
+		{"slow start", time.Hour, 5 * time.Minute, true, false},
+		{"quick failures", time.Second, time.Hour, false, false},
+		{"slow failures", time.Minute, time.Hour, false, false},
+		{"interrupted wait", time.Hour, time.Hour, false, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+			defer cancel()
+			began := time.Now()
+			hasStarted, err := awaitRetries(ctx, func(name string) string {
+				switch elapsed := time.Since(began); {
+				case name == "MainPID":
+					return fmt.Sprint(100 + int(elapsed/tt.lifetime))
+				case name == "ExecMainStatus":
+					return "0"
+				case elapsed%tt.lifetime >= tt.needs:
+					return "active"
+				}
+				return "activating"
+			})
+			if hasStarted != tt.wantStart || (err != nil) != tt.wantsErr {
+				t.Errorf("%s: awaitRetries() = %v, %v", tt.name, hasStarted, err)
 			}
 		})
 	}
