@@ -21,6 +21,9 @@ type ExtraRun struct {
 	At     time.Time         // the scheduled time; default: the present
 	Params map[string]string // overrides parameters of the schedule's workflow
 	Queue  bool              // wait for unfinished runs instead of failing
+
+	// Repairs lists the unsuccessful runs for the same time. The new run takes their places in the order of an order key.
+	Repairs []task.ID
 }
 
 // SubmitExtraRun submits a schedule's task without jitter. If the schedule has an overlap policy and an unfinished
@@ -43,6 +46,9 @@ func (c *Client) submitExtraRun(ctx context.Context, s Schedule, run ExtraRun, g
 	spec, err := s.specAt(run.At)
 	if err == nil && len(run.Params) > 0 {
 		spec, err = c.overrideParams(ctx, spec, run.Params)
+	}
+	if err == nil {
+		spec, err = c.replaceBlockers(ctx, spec, run.Repairs)
 	}
 	switch {
 	case err != nil:
@@ -76,7 +82,39 @@ func (c *Client) submitClaimedRun(ctx context.Context, schedule string, spec tas
 		return nil, err
 	}
 	awaited, isSealed = claim.Pending(), true
-	return c.submitBehind(ctx, spec, awaited, append(slices.Clip(guards), claim)...)
+	ahead, err := c.repairer.WithoutBlockedRuns(ctx, spec, awaited)
+	if err == nil {
+		spec, err = c.extendExpiry(ctx, spec, ahead)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return c.submitBehind(ctx, spec, ahead, append(slices.Clip(guards), claim)...)
+}
+
+// extendExpiry adds the time that the last of the given runs may take to the deadline of a run that waits for them.
+// The run therefore has at least its own Expire left when its turn comes.
+func (c *Client) extendExpiry(ctx context.Context, spec task.Spec, ahead []task.ID) (task.Spec, error) {
+	if spec.Expire == 0 || len(ahead) == 0 {
+		return spec, nil
+	}
+	last := ahead[len(ahead)-1]
+	found, err := c.byID(ctx, last)
+	spec.Expire += found[last].Spec.Delay + found[last].Spec.Expire
+	return spec, err
+}
+
+// replaceBlockers applies [repair.Repairer.ReplaceBlockers] to a run, and keeps its valid seals valid.
+func (c *Client) replaceBlockers(ctx context.Context, spec task.Spec, earlier []task.ID) (task.Spec, error) {
+	changed, changedStep, err := c.repairer.ReplaceBlockers(ctx, spec, earlier)
+	if err != nil || !changedStep || spec.Seal == "" {
+		return changed, err
+	}
+	key, err := c.ensureSealKey(ctx)
+	if errors.Is(err, coordinator.ErrNoAuth) {
+		return spec, errors.New("the schedule has a verified owner, so repairing its blocked order key requires a token")
+	}
+	return key.Amend(changed, spec), err
 }
 
 // SubmitRun submits a schedule's task for the given scheduled time, without jitter. The task becomes

@@ -116,8 +116,12 @@ func (d dependencyReader) writeArray(ctx context.Context, a task.After, id task.
 	return os.WriteFile(name, nil, 0o600)
 }
 
-// warnIfInputMasked adds a warning to the record if masking has changed a result in $MW_AFTER.
-func (a *attempt) warnIfInputMasked(r *task.Attempt) {
+// warnAboutInputs adds a warning to the record if a result in $MW_AFTER may be incomplete, or if masking has changed it.
+func (a *attempt) warnAboutInputs(r *task.Attempt) {
+	if a.partialInput != "" {
+		text := fmt.Sprintf("received the result of %s, which did not succeed, so that result may be incomplete", a.partialInput)
+		r.Warning = strings.TrimPrefix(r.Warning+"; "+text, "; ")
+	}
 	if a.maskedInput != "" {
 		r.Warning = strings.TrimPrefix(r.Warning+"; "+attempts.MaskedInputWarning(a.maskedInput), "; ")
 	}

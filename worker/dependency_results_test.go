@@ -116,6 +116,26 @@ func TestDependentReceivesTheResultOfARetry(t *testing.T) {
 	}
 }
 
+func TestResultOfAnAllowedFailureCausesAWarning(t *testing.T) {
+	cfg, p := serverAndDriver(t)
+	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})
+	inst := p.instance("w1")
+	for _, tt := range []struct {
+		spec  string
+		warns bool
+	}{
+		{spec: `{"shell":"printf half >$MW_RESULT; exit 1","allow_failure":true,"step_of":"task-0000000099"}`},
+		{spec: `{"shell":"true","after":[{"task":"task-0000000000"}]}`, warns: true},
+		{spec: `{"shell":"true","after":[{"task":"task-0000000000","if":"failed"}]}`},
+	} {
+		id := p.submit(tt.spec)
+		p.assign(inst, id, "")
+		if a, _ := p.attempt(id, 1); strings.Contains(a.Warning, "may be incomplete") != tt.warns {
+			t.Errorf("%s has the warning %q and the error %q", tt.spec, a.Warning, a.Error)
+		}
+	}
+}
+
 // Go handlers reuse the directories, whatever an earlier handler has left in them.
 func TestHandlerSeesOnlyItsOwnDependencies(t *testing.T) {
 	cfg, p := serverAndDriver(t)

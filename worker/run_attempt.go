@@ -79,8 +79,9 @@ type attempt struct {
 
 	recentSteps *dependency.RecentSteps // the instance's recent steps
 
-	maskedInput task.ID // a dependency whose result in afterDir was changed by masking
-	omission    string  // the warning about a result that is missing from afterDir
+	maskedInput  task.ID // a dependency whose result in afterDir was changed by masking
+	partialInput task.ID // an unsuccessful task or element that has a result in afterDir
+	omission     string  // the warning about a result that is missing from afterDir
 
 	counterparts *counterparts // set for an array with a task.EachElement dependency
 
@@ -291,7 +292,7 @@ func (w *Worker) execute(ctx context.Context, a *attempt) (task.Attempt, error) 
 	r.Warning = strings.Trim(a.mask.Excerpt(a.parent.Warnings())+"; "+r.Warning, "; ")
 	attempts.MaskRecord(a.mask, &r)
 	a.warnIfUnshared(&r)
-	a.warnIfInputMasked(&r)
+	a.warnAboutInputs(&r)
 	a.warnIfInputOmitted(&r)
 	a.warnIfSecretMissing(&r)
 	w.storeOutput(live, a, &r)

@@ -10,7 +10,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// orderFailures tracks the failed tasks that block their order keys, or may do so.
+// orderFailures tracks the failed tasks that block their order keys, or may do so. A step of a scheduled run
+// counts as failed if a failure or a timeout has skipped or cancelled it; package orderblock decides that.
 //
 // A blocker stays in /tasks, where the next master finds it. When it is resubmitted, a ReleaseOrder move marks
 // it before the resubmission can start. The two tasks can then leave /tasks in any order.
@@ -69,7 +70,7 @@ func (f *orderFailures) release(u Unit) {
 // orderEnded handles the final status of any task.
 func (b *Board) orderEnded(u Unit, s task.Status) {
 	switch e := b.order.tasks[u]; {
-	case !s.IsFailure() || e != nil && e.continues:
+	case s == task.StatusDone || s == "", e != nil && (e.continues || !s.IsFailure() && !e.isScheduledStep):
 		b.leaveOrder(u)
 	case e != nil:
 		e.fail()
@@ -173,6 +174,9 @@ func (b *Board) BlockedOrderKeys() (r orderkey.Report) {
 // blocker describes a failed task that blocks its key.
 func (b *Board) blocker(e *orderedTask) orderkey.Blocker {
 	v := orderkey.Blocker{Task: e.unit.ID().Short(), Waiting: len(e.group.tasks) - 1, InWorkflow: b.inUnfinishedWorkflow(e)}
+	if status := b.units.get(e.unit).status.String(); !task.Status(status).IsFailure() {
+		v.Status, v.InWorkflow = status, false // A retry of the step alone would be skipped again.
+	}
 	if v.InWorkflow && e.hasJournal {
 		v.InWorkflow, v.CancelFirst = false, e.stepOf.Short()
 	}

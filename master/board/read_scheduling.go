@@ -49,7 +49,7 @@ const (
 	StatusOnly                 // read only whether the unit has finished
 	EndOnly                    // like StatusOnly, but also search the history; the unit may have no record
 	Elements                   // read the states of an array's elements
-	OrderBlock                 // read the spec of a failed task; the answer has no spec if the task has released its order key
+	OrderBlock                 // read the spec of an unsuccessful task; the answer has no spec unless the task blocks its order key
 )
 
 // An Answer is the result of a read. The fields form groups, in order of precedence: if Err,

@@ -68,7 +68,11 @@ func (e *entry) step(now time.Time) (Step, bool) {
 		return Step{Kind: Name, Record: r, Task: e.made, Zxid: e.Zxid}, true
 	}
 	due := e.next // the earliest time at which the occurrence could have been handled
-	if r.Overlap != "" && r.Task != "" {
+	overlap := r.Overlap
+	if overlap == task.OverlapSkip && r.Earlier != "" { // A client has queued runs, as a backfill does.
+		overlap = task.OverlapQueue
+	}
+	if overlap != "" && r.Task != "" {
 		switch {
 		case !e.looked:
 			return Step{Kind: Look, Record: r, Task: r.Task}, true
@@ -76,10 +80,10 @@ func (e *entry) step(now time.Time) (Step, bool) {
 			if e.ended.After(due) {
 				due = e.ended
 			}
-		case r.Overlap == task.OverlapSkip:
+		case overlap == task.OverlapSkip:
 			e.looked = false
 			return e.pass(e.table.Last(e.base(), now)), true
-		case r.Overlap == task.OverlapReplace && e.cancelled != r.Task:
+		case overlap == task.OverlapReplace && e.cancelled != r.Task:
 			return Step{Kind: Cancel, Record: r, Task: r.Task}, true
 		default:
 			e.looked = false
@@ -91,7 +95,7 @@ func (e *entry) step(now time.Time) (Step, bool) {
 	switch late := now.Sub(due) > missedAfter; {
 	case late && r.Missed == task.MissedSkip:
 		return e.pass(e.lastMissed(now)), true
-	case late, r.Overlap == task.OverlapQueue, r.Overlap == task.OverlapReplace:
+	case late, overlap == task.OverlapQueue, overlap == task.OverlapReplace:
 		at = e.table.Last(e.base(), now) // one task covers all due occurrences
 	}
 	r.Last, r.Task, r.Earlier, r.Error = at, "", "", ""

@@ -19,6 +19,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -70,6 +71,9 @@ func Parse(text, zone string) (*Table, error) {
 		return &Table{every: every, zone: location}, nil
 	}
 	wall, err := parser.Parse(cronsyntax.ShortNames(text))
+	if number, ok := errors.AsType[*strconv.NumError](err); ok {
+		err = fmt.Errorf("%.20q is not a valid number or name", number.Num)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%.60q is not a cron expression (%w): want minute, hour, day of the month, month and day of the week, such as 0 3 * * *", text, err)
 	}

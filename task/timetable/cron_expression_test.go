@@ -78,6 +78,7 @@ func TestParseErrors(t *testing.T) {
 		{"", "", "want a cron expression"},
 		{"3 * *", "", "want minute, hour, day"},
 		{"61 3 * * *", "", "is not a cron expression"},
+		{"0 x * * *", "", `("x" is not a valid number or name)`},
 		{"0 3 30 2 *", "", "is not a cron expression"},
 		{"@reboot", "", "not supported"},
 		{"@every 1ms", "", "whole seconds"},

@@ -24,7 +24,7 @@ import (
 // another run of an array that has a concurrency limit.
 func (c *Repairer) Resubmit(ctx context.Context, original, spec task.Spec, e create.Elements) (Ref, error) {
 	ctx = caller.Inheriting(ctx) // a retry keeps the owner of the original
-	guards, err := c.scheduleGuards(ctx, &spec)
+	guards, err := c.scheduleGuards(ctx, &spec, false)
 	if err != nil {
 		return Ref{}, err
 	}
@@ -77,7 +77,7 @@ func (c *Repairer) Resubmit(ctx context.Context, original, spec task.Spec, e cre
 // resubmitWorkflow submits a new run of the workflow "original". The plan of the spec holds the steps that run
 // again, unless the master is to create the steps. A dry run only checks the schedule's rules, and returns no handle.
 func (c *Repairer) resubmitWorkflow(ctx context.Context, original, spec task.Spec, reused []task.ID, hasSteps, dryRun bool) (h Ref, err error) {
-	guards, err := c.scheduleGuards(ctx, &spec)
+	guards, err := c.scheduleGuards(ctx, &spec, len(reused) > 0)
 	if err != nil || dryRun {
 		return Ref{}, err
 	}
@@ -124,7 +124,7 @@ func (runs scheduleRuns) add(schedule string, id task.ID) {
 }
 
 // scheduleGuards returns the guards of a retry's schedule, or an error if one of them already refuses the retry.
-func (c *Repairer) scheduleGuards(ctx context.Context, retry *task.Spec) ([]create.Guard, error) {
+func (c *Repairer) scheduleGuards(ctx context.Context, retry *task.Spec, reusesSteps bool) ([]create.Guard, error) {
 	if retry.Schedule == "" {
 		return nil, nil
 	}
@@ -136,8 +136,8 @@ func (c *Repairer) scheduleGuards(ctx context.Context, retry *task.Spec) ([]crea
 		return nil, nil
 	}
 	var guards []create.Guard
-	if isForMissingWork(ctx) && !retry.ScheduledAt.IsZero() && pastruns.IsScheduled(s, retry.ScheduledAt) {
-		isMissing := func(ctx context.Context) error { return c.checkTimeIsMissing(ctx, s, retry) }
+	if (reusesSteps || isForMissingWork(ctx)) && !retry.ScheduledAt.IsZero() && pastruns.IsScheduled(s, retry.ScheduledAt) {
+		isMissing := func(ctx context.Context) error { return c.checkTimeIsMissing(ctx, s, retry, reusesSteps) }
 		if err := isMissing(ctx); err != nil {
 			return nil, err
 		}
@@ -159,10 +159,14 @@ func (c *Repairer) claimRun(ctx context.Context, retry *task.Spec) (*create.RunC
 	own := submittedRuns(ctx)[retry.Schedule]
 	if retry.OrderKey == "" && len(own) > 0 { // An order key already runs the retries one at a time.
 		retry.Behind = task.NewIDList(own...)
+		retry.Expire *= task.Duration(len(own) + 1) // Each earlier run may use its whole time.
 	}
 	return c.creator.ClaimRun(ctx, retry.Schedule, func(ctx context.Context, pending []task.ID) error {
 		pending = slices.DeleteFunc(slices.Clone(pending), func(id task.ID) bool { return slices.Contains(own, id) })
 		pending, err := c.outsideOrder(ctx, *retry, pending...)
+		if err == nil {
+			pending, err = c.WithoutBlockedRuns(ctx, *retry, pending)
+		}
 		if err == nil && len(pending) > 0 {
 			err = conflictError(fmt.Sprintf("%s has not ended, and the schedule %s allows no overlap", pending[0], retry.Schedule))
 		}

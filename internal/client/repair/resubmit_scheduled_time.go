@@ -22,8 +22,9 @@ func forMissingWork(ctx context.Context) context.Context {
 func isForMissingWork(ctx context.Context) bool { return ctx.Value(missingWorkKey{}) != nil }
 
 // checkTimeIsMissing refuses a retry if a later run from another family, such as a backfill, has succeeded for the
-// same scheduled time or is unfinished. It allows the retry of a successful run, which is a deliberate repetition.
-func (c *Repairer) checkTimeIsMissing(ctx context.Context, s task.Schedule, retry *task.Spec) error {
+// same scheduled time or is unfinished. It allows the retry of a successful run, which is a deliberate repetition,
+// unless the retry reuses steps, whose results the later run has replaced.
+func (c *Repairer) checkTimeIsMissing(ctx context.Context, s task.Schedule, retry *task.Spec, reusesSteps bool) error {
 	root := cmp.Or(retry.RetryRoot, retry.RetryOf)
 	template, _ := task.ParseSpec([]byte(s.Spec))
 	var runs pastruns.Index
@@ -42,7 +43,7 @@ func (c *Repairer) checkTimeIsMissing(ctx context.Context, s task.Schedule, retr
 		if !t.Ended.IsZero() {
 			run.Status = task.Status(t.State)
 		}
-		if run.ID == retry.RetryOf && run.Status == task.StatusDone {
+		if run.ID == retry.RetryOf && run.Status == task.StatusDone && !reusesSteps {
 			return nil
 		}
 		runs.Add(run)
@@ -63,7 +64,10 @@ func (c *Repairer) checkTimeIsMissing(ctx context.Context, s task.Schedule, retr
 		return conflictError(fmt.Sprintf("%s, another run of the schedule %s for %s, has not ended; wait for it instead", other.ID, retry.Schedule, at))
 	case state == pastruns.Succeeded:
 		const format = `%s %w: %s has since succeeded for %s; to run that time again, use "mw retry %s"`
-		return fmt.Errorf(format, retry.RetryOf, read.ErrNotAgain, cmp.Or(string(other.ID), "another run"), at, retry.RetryOf.Short())
+		return fmt.Errorf(format, retry.RetryOf, errSuperseded, cmp.Or(string(other.ID), "another run"), at, retry.RetryOf.Short())
 	}
 	return nil
 }
+
+// errSuperseded reports that a later run has succeeded for the same scheduled time.
+var errSuperseded = fmt.Errorf("%w", read.ErrNotAgain)

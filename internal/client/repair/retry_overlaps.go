@@ -71,7 +71,9 @@ func (r *retrier) addStaleWorkflows(ctx context.Context, selected map[task.ID]wo
 		if err != nil && !isRefusal(err) && !isMoot {
 			return err
 		}
-		if r.resumes[id] = slices.ContainsFunc(plan, isStale); r.resumes[id] {
+		// The resume of a superseded run reports the refusal.
+		r.resumes[id] = slices.ContainsFunc(plan, isStale) || errors.Is(err, errSuperseded)
+		if r.resumes[id] {
 			targets[root] = id
 		}
 	}

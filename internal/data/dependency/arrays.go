@@ -44,6 +44,9 @@ func (d Reader) Elements(ctx context.Context, dependency task.After, id task.ID,
 			if len(result) == 0 && !written[position] {
 				return nil
 			}
+			if d.OnPartial != nil && len(result) > 0 && dependency.If != task.IfFailed && isUnsuccessful(states[position]) {
+				d.OnPartial(task.ID(fmt.Sprintf("%s.%d", run.Short(), shape.Number(position))))
+			}
 			written[position] = true
 			return write(shape.Number(position), result)
 		}); err != nil {

@@ -61,6 +61,12 @@ func (d Reader) FailureCause(ctx context.Context, id task.ID, last task.Attempt)
 	spec, _ := d.ReadSpec(ctx, id)
 	c.Task, c.Spec, c.Last = id, spec, last
 	c.Step, c.Message = alertText(spec.Step), failureMessage(id, last)
+	if spec.Expire > 0 && d.hasExpiredAfter(ctx, id, last) {
+		c.Message = alertText("expired; its last attempt " + c.Message)
+		if last.Outcome == "" {
+			c.Message = "expired before its first attempt"
+		}
+	}
 	if step := workflow.UnfinishedStep(last); step != "" {
 		unfinished, _ := d.ReadSpec(ctx, step)
 		c.Step = alertText(unfinished.Step)
@@ -77,6 +83,15 @@ func (d Reader) FailureCause(ctx context.Context, id task.ID, last task.Attempt)
 		c.Elements = append(c.Elements, fmt.Sprintf("item %s (%s.%d): %s", item, id.Short(), e.Number, message))
 	}
 	return c
+}
+
+// hasExpiredAfter reports whether a task has passed its deadline while it was waiting, given its last attempt.
+func (d Reader) hasExpiredAfter(ctx context.Context, id task.ID, last task.Attempt) bool {
+	if last.Outcome == task.OutcomeExpired || len(last.Elements) > 0 {
+		return false
+	}
+	t, _ := taskstore.Load(ctx, d.Session, id, taskstore.Parts{})
+	return t.Status == task.StatusExpired
 }
 
 // failureMessage describes how an attempt ended, followed by the last line of its stderr.

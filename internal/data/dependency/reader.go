@@ -83,6 +83,10 @@ type Reader struct {
 	// OnMasked, if set, receives the task or element of each result that masking has changed.
 	OnMasked func(task.ID)
 
+	// OnPartial, if set, receives each task or element whose result comes from an unsuccessful attempt, and would
+	// look like the result of a successful attempt to the dependent.
+	OnPartial func(task.ID)
+
 	numbers *array.Range // the element numbers that [Reader.Counterparts] reads
 
 	preloaded map[task.ID]*preloadedTask
@@ -135,6 +139,10 @@ func (d Reader) Resolve(ctx context.Context, a task.After) (task.ID, *task.Attem
 		if c := array.ParseCounts(last.Elements); c.Done+c.Failed+c.TimedOut > 0 {
 			return id, nil, nil
 		}
+	}
+	hasResult := len(last.Result) > 0 || last.ResultBytes > 0
+	if d.OnPartial != nil && hasResult && needsSuccess(a) && last.Outcome != task.OutcomeDone {
+		d.OnPartial(id)
 	}
 	return id, &last, nil
 }

@@ -71,9 +71,14 @@ func ApplyScript(spec *task.Spec, use ScriptUse) error {
 	return err
 }
 
-// ScriptWarning returns a warning if the script of an "array" seems to expect an argument that it does not receive.
+// ScriptWarning returns a warning if the script of an "array" seems to expect an argument that it does not receive,
+// or if the command line of a fan-out seems to contain literal braces.
 // The spec is the input of [ApplyScript].
 func ScriptWarning(spec task.Spec, use ScriptUse) string {
+	isFanOut := use.HasItems || use.HasNumbers
+	if isFanOut && !use.IsScript && shellsyntax.MentionsItem(spec.Shell) && strings.Contains(spec.Shell, "{}") {
+		return "mw replaces {} with the item, although the command reads an item variable: for literal braces, write { }"
+	}
 	if !use.IsScript || !use.HasNumbers {
 		return ""
 	}
@@ -112,6 +117,10 @@ func bindItem(text string, use ScriptUse) (_ string, err error) {
 	usesArgument := use.HasItems && firstArgument().MatchString(text)
 	if usesArgument && strings.Contains(text, "{}") {
 		return "", errors.New(`the script has both $1 and {}, which mw would replace with the item: write "$1" for the item, and \{\} for literal braces`)
+	}
+	if shellsyntax.MentionsItem(text) && strings.Contains(text, "{}") {
+		return "", errors.New(`the script has both an item variable and {}, which mw would replace with the item: ` +
+			`write "$MW_ITEM" for the item, and for literal braces write { }, or \{\} outside quotes`)
 	}
 	usesArgument = usesArgument || use.HasItems && shellsyntax.ReadsArguments(text) || use.HasNumbers && readsNumber(text)
 	text, err = protectText(text, use)

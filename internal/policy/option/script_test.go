@@ -60,6 +60,8 @@ func TestScriptWithArgumentAndBracesIsRejected(t *testing.T) {
 		`find "$1" -exec rm {} +`:   true,
 		`find "$1" -exec rm \{\} +`: false,
 		`echo {}`:                   false,
+		`sql "$MW_ITEM, '{}'"`:      true,
+		`sql "$MW_ITEM, '{ }'"`:     false,
 	} {
 		err := ApplyScript(&task.Spec{Shell: text}, ScriptUse{IsScript: true, HasItems: true})
 		if (err != nil) != isRejected {

@@ -1,0 +1,161 @@
+package repair
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/client/read"
+	"github.com/mwqueue/mw/internal/store/orderblock"
+	"github.com/mwqueue/mw/internal/store/taskstore"
+	"github.com/mwqueue/mw/task"
+)
+
+// OrderedSpecs returns the specs in a run that have an order key: those of its planned steps, or its own.
+func OrderedSpecs(run *task.Spec) (specs []*task.Spec) {
+	if run.OrderKey != "" {
+		specs = append(specs, run)
+	}
+	for i := 0; run.Workflow != nil && i < len(run.Workflow.Plan); i++ {
+		if spec := &run.Workflow.Plan[i].Spec; spec.OrderKey != "" {
+			specs = append(specs, spec)
+		}
+	}
+	return specs
+}
+
+// ReplaceBlockers prepares a new run for a scheduled time whose earlier runs were unsuccessful. If such a run, or one
+// of its steps, blocks an order key, its counterpart in the new run becomes its retry, and so takes its place in the
+// order. ReplaceBlockers reports whether it has changed a step.
+func (c *Repairer) ReplaceBlockers(ctx context.Context, run task.Spec, earlier []task.ID) (_ task.Spec, changedStep bool, _ error) {
+	if len(earlier) == 0 || len(OrderedSpecs(&run)) == 0 {
+		return run, false, nil
+	}
+	counterparts := map[string]*task.Spec{"": &run} // by step name
+	if run.Workflow != nil {
+		w := *run.Workflow
+		w.Plan, run.Workflow = slices.Clone(w.Plan), &w
+		for i := range w.Plan {
+			counterparts[w.Plan[i].Name] = &w.Plan[i].Spec
+		}
+	}
+	for _, id := range earlier {
+		tasks, err := c.orderedTasks(ctx, id)
+		if err != nil {
+			return run, false, err
+		}
+		for _, t := range tasks {
+			spec := counterparts[t.Spec.Step]
+			if spec == nil || spec.OrderKey != t.Spec.OrderKey || t.Spec.Owner != run.Owner {
+				continue
+			}
+			blocker, err := c.blockerOf(ctx, t.ID)
+			if err != nil {
+				return run, false, err
+			}
+			if blocker != "" {
+				spec.RetryOf, spec.RetryRoot = blocker, cmp.Or(orderPosition(&t.Spec), t.ID)
+				changedStep = changedStep || spec != &run
+			}
+		}
+	}
+	return run, changedStep, nil
+}
+
+// WithoutBlockedRuns removes the runs that cannot finish before a repair from a schedule's pending runs, which are
+// sorted oldest first. They wait for an order key that the repair unblocks, or for a run that does. The overlap
+// policy cannot apply to them, because the repair and those runs would wait for each other.
+func (c *Repairer) WithoutBlockedRuns(ctx context.Context, repair task.Spec, pending []task.ID) (rest []task.ID, _ error) {
+	if len(pending) == 0 {
+		return nil, nil
+	}
+	places, err := c.blockedPlaces(ctx, repair)
+	if err != nil || len(places) == 0 {
+		return pending, err
+	}
+	followsBlockedRun := false
+	for _, id := range pending {
+		tasks, err := c.orderedTasks(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		isBehind, isAhead := false, false
+		for _, t := range tasks {
+			place := places[t.Spec.OrderKey]
+			if place == "" || t.Spec.Owner != repair.Owner {
+				continue
+			}
+			position := cmp.Or(orderPosition(&t.Spec), t.ID)
+			if position == "" || task.CompareIDs(position, place) > 0 {
+				isBehind = true
+			} else {
+				isAhead = true
+			}
+		}
+		if isBehind || followsBlockedRun && !isAhead {
+			followsBlockedRun = true
+		} else {
+			rest = append(rest, id)
+		}
+	}
+	return rest, nil
+}
+
+// blockedPlaces returns the first position in the order of each key whose blocker a repair replaces.
+func (c *Repairer) blockedPlaces(ctx context.Context, repair task.Spec) (map[string]task.ID, error) {
+	places := make(map[string]task.ID)
+	for _, spec := range OrderedSpecs(&repair) {
+		if spec.RetryOf == "" {
+			continue
+		}
+		blocker, err := c.blockerOf(ctx, spec.RetryOf)
+		if err != nil {
+			return nil, err
+		}
+		position, first := orderPosition(spec), places[spec.OrderKey]
+		if blocker != "" && (first == "" || task.CompareIDs(position, first) < 0) {
+			places[spec.OrderKey] = position
+		}
+	}
+	return places, nil
+}
+
+// orderPosition returns the task whose place in the order a retry takes, or "" for a first run.
+func orderPosition(spec *task.Spec) task.ID { return cmp.Or(spec.RetryRoot, spec.RetryOf) }
+
+// blockerOf returns the task or its newest retry if that run blocks its order key, and otherwise "".
+func (c *Repairer) blockerOf(ctx context.Context, id task.ID) (blocker task.ID, err error) {
+	blocks := false
+	err = c.conn.WithSession(ctx, func(s *coordinator.Session) (err error) {
+		checker := orderblock.Checker{Session: s, Retries: c.finder}
+		if blocker, err = checker.Newest(ctx, id); err == nil {
+			blocks, err = checker.Blocks(ctx, blocker)
+		}
+		return err
+	})
+	if !blocks {
+		return "", err
+	}
+	return blocker, err
+}
+
+// orderedTasks returns the tasks of a run that have an order key. A step that has not been created yet has no ID.
+func (c *Repairer) orderedTasks(ctx context.Context, run task.ID) ([]read.Task, error) {
+	tasks, err := c.client.Specs(ctx, []task.ID{run})
+	if err == nil && len(tasks) == 1 && tasks[0].Spec.Workflow != nil {
+		workflow := tasks[0]
+		tasks, err = c.client.Steps(ctx, run)
+		if len(tasks) == 0 && workflow.Ended.IsZero() {
+			for _, step := range workflow.Spec.Workflow.Plan {
+				step.Spec.Owner = workflow.Spec.Owner
+				tasks = append(tasks, read.Task{Spec: step.Spec})
+			}
+		}
+	}
+	if errors.Is(err, taskstore.ErrNoTask) {
+		return nil, nil
+	}
+	return slices.DeleteFunc(tasks, func(t read.Task) bool { return t.Spec.OrderKey == "" }), err
+}

@@ -1,0 +1,150 @@
+package ops_test
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// incrementalLoad returns a workflow whose step "load" has an order key, and follows the step "extract".
+func incrementalLoad() task.Spec {
+	return task.Spec{Workflow: &task.Workflow{Plan: []task.Step{
+		{Name: "extract", Spec: task.Spec{Handler: "step"}},
+		{Name: "load", Spec: task.Spec{Name: "load", Handler: "step", OrderKey: "k"}, After: []task.StepAfter{{Step: 0}}},
+	}}}
+}
+
+func (c *steppedCluster) schedule(cron, overlap string, spec task.Spec) {
+	must(c.queue.PutSchedule(c.t.Context(), "s", task.Schedule{Cron: cron, Overlap: overlap, Spec: task.Inline(spec.WithRequires().Encode())}))
+}
+
+// succeed lets all attempts succeed for some rounds.
+func (c *steppedCluster) succeed() {
+	for range 12 {
+		time.Sleep(time.Second)
+		c.finishAttempts(nil)
+	}
+}
+
+// loadedYears returns the scheduled years of the successful tasks named "load", in the order of their ends.
+func (c *steppedCluster) loadedYears() (years []int) {
+	var loads []ops.Task
+	for t, err := range c.queue.All(c.t.Context(), submit.Query{Name: "load"}) {
+		if must(t, err).Group == ops.GroupDone {
+			loads = append(loads, t)
+		}
+	}
+	slices.SortFunc(loads, func(a, b ops.Task) int { return a.Ended.Compare(b.Ended) })
+	for _, t := range loads {
+		years = append(years, t.Spec.ScheduledAt.Year())
+	}
+	return years
+}
+
+func TestLongScheduledRunWaitsForTheRepairOfAnEarlierRun(t *testing.T) {
+	broken, timed := errors.New("broken"), incrementalLoad()
+	timed.WorkflowTimeout = task.Duration(5 * time.Minute)
+	failures := map[string]struct {
+		spec task.Spec
+		fail func(*steppedCluster)
+	}{
+		"failed step":   {incrementalLoad(), func(c *steppedCluster) { c.finishAttempts(nil); c.finishAttempts(broken) }},
+		"skipped step":  {incrementalLoad(), func(c *steppedCluster) { c.finishAttempts(broken) }},
+		"timed-out run": {timed, func(*steppedCluster) { time.Sleep(6 * time.Minute) }},
+		"plain task":    {task.Spec{Name: "load", Handler: "step", OrderKey: "k"}, func(c *steppedCluster) { c.finishAttempts(broken) }},
+	}
+	repairs := map[string]func(*steppedCluster, task.ID){
+		"resume":   func(c *steppedCluster, id task.ID) { must(c.queue.Resume(c.t.Context(), id, retries.Changes{})) },
+		"backfill": func(c *steppedCluster, _ task.ID) { backfillYears(c.t.Context(), c.queue, 1990, 1992, false) },
+	}
+	for failure, tt := range failures {
+		for name, repair := range repairs {
+			for _, overlap := range []string{"", task.OverlapQueue} {
+				t.Run(failure+"/"+name+"/"+overlap, func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) {
+						c := startSteppedCluster(t)
+						c.schedule("@yearly", overlap, tt.spec)
+						_, first := backfillYears(t.Context(), c.queue, 1990, 1990, false)
+						c.settle()
+						tt.fail(c)
+						backfillYears(t.Context(), c.queue, 1991, 1992, false)
+						c.succeed()
+						time.Sleep(2 * retention)
+						if got := c.loadedYears(); len(got) > 0 {
+							t.Fatalf("%v overtook the failed run", got)
+						}
+						repair(c, first[0])
+						c.succeed()
+						if got, want := c.loadedYears(), []int{1990, 1991, 1992}; !slices.Equal(got, want) {
+							t.Errorf("loaded %v, want %v", got, want)
+						}
+					})
+				})
+			}
+		}
+	}
+}
+
+func TestUnneededOrCancelledScheduledStepBlocksNothing(t *testing.T) {
+	for _, cancels := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c, spec := startSteppedCluster(t), incrementalLoad()
+			spec.Workflow.Plan[0].Spec.If = "scheduled.year > 1990"
+			c.schedule("@yearly", task.OverlapQueue, spec)
+			_, runs := backfillYears(t.Context(), c.queue, 1990, 1992, false)
+			c.settle()
+			want := []int{1991, 1992}
+			if cancels {
+				c.control(ops.Cancel, runs[1])
+				want = want[1:]
+			}
+			c.succeed()
+			if got := c.loadedYears(); !slices.Equal(got, want) {
+				t.Errorf("loaded %v, want %v", got, want)
+			}
+		})
+	}
+}
+
+func TestStepsOfASupersededRunAreNotReused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startSteppedCluster(t)
+		c.schedule("@yearly", "", incrementalLoad())
+		var runs []task.ID
+		for range 2 {
+			_, ids := backfillYears(t.Context(), c.queue, 1990, 1990, true)
+			runs = append(runs, ids...)
+			c.succeed()
+		}
+		for i, want := range []error{submit.ErrNotAgain, nil} {
+			must(0, c.queue.ResumeMany(t.Context(), runs[i:i+1], rerun.Request{From: []string{"load"}}, func(_ ops.Rerun, err error) {
+				if !errors.Is(err, want) {
+					t.Errorf("the resume of run %d returned %v, want %v", i, err, want)
+				}
+			}))
+		}
+	})
+}
+
+func TestQueuedBackfillLosesNoRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startSteppedCluster(t) // The virtual time begins with the year 2000.
+		c.schedule("2 0 1 1 *", task.OverlapSkip, task.Spec{Name: "load", Handler: "step", Expire: task.Duration(time.Minute)})
+		backfillYears(t.Context(), c.queue, 1990, 1994, false)
+		for range 5 {
+			time.Sleep(45 * time.Second)
+			c.finishAttempts(nil)
+		}
+		if got, want := c.loadedYears(), []int{1990, 1991, 1992, 1993, 2000}; !slices.Equal(got, want) {
+			t.Errorf("loaded %v, want %v", got, want)
+		}
+	})
+}
