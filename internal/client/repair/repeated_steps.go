@@ -187,7 +187,7 @@ func (c *Repairer) mayHaveResults(ctx context.Context, ids ...task.ID) (found bo
 }
 
 // withNewestInputs makes the retry of a step depend on the retries that have repeated its successful dependencies.
-// An array keeps the source of its items.
+// An array keeps the source of its items, so its retry is refused if the list has changed.
 func (c *Repairer) withNewestInputs(ctx context.Context, spec task.Spec) (task.Spec, error) {
 	if spec.StepOf == "" || len(spec.After) == 0 {
 		return spec, nil
@@ -215,10 +215,28 @@ func (c *Repairer) withNewestInputs(ctx context.Context, spec task.Spec) (task.S
 			return spec, err
 		}
 		for i, a := range spec.After {
-			if a.Task == input.ID && rep.newest.ID != "" && (a.Each != task.EachItem || spec.Array == nil) {
+			if a.Task != input.ID || rep.newest.ID == "" {
+				continue
+			}
+			if a.Each != task.EachItem || spec.Array == nil {
 				spec.After[i].Task = rep.newest.ID
+			} else if err := c.checkSameItems(ctx, spec, input.ID, rep.newest); err != nil {
+				return spec, err
 			}
 		}
 	}
 	return spec, nil
+}
+
+// checkSameItems refuses the retry of a fan-out if a successful retry of its source has produced another list.
+func (c *Repairer) checkSameItems(ctx context.Context, fanOut task.Spec, source task.ID, repeated read.Task) error {
+	if repeated.State != string(task.StatusDone) {
+		return nil
+	}
+	differs, err := c.dataDiffers(ctx, source, repeated, false)
+	if err != nil || !differs {
+		return err
+	}
+	const format = `%s %w: %s has changed its list of items; to run the new list, use "mw resume --from %s %s"`
+	return fmt.Errorf(format, fanOut.RetryOf, read.ErrNotAgain, repeated.ID, fanOut.Step, fanOut.StepOf.Short())
 }
