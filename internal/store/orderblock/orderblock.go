@@ -41,9 +41,8 @@ func (c Checker) Blocks(ctx context.Context, id task.ID) (bool, error) {
 	if !t.Status.IsFailure() && !isScheduledStep {
 		return false, nil
 	}
-	isReleased, err := lookup.Exists(ctx, c.Session, task.Path(id)+"/"+orderkey.ReleasedName)
-	if err != nil || isReleased {
-		return false, err
+	if _, isReleased := t.Children[orderkey.ReleasedName]; isReleased {
+		return false, nil
 	}
 	if t.Status.IsFailure() {
 		return true, nil
@@ -104,9 +103,10 @@ func (c Checker) hasTimedOut(ctx context.Context, step taskstore.Snapshot) (bool
 	return !deadline.IsZero() && step.Ended.After(deadline.Add(-clockTolerance)), err
 }
 
-// load returns a task with its last attempt. A missing task has the place [taskstore.Gone].
+// load returns a task with its last attempt and its release mark. A missing task has the place [taskstore.Gone].
 func (c Checker) load(ctx context.Context, id task.ID) (taskstore.Snapshot, error) {
-	t, err := taskstore.Load(ctx, c.Session, id, taskstore.Parts{Attempts: 1})
+	isMark := func(name string) bool { return name == orderkey.ReleasedName }
+	t, err := taskstore.Load(ctx, c.Session, id, taskstore.Parts{Attempts: 1, Children: isMark})
 	if errors.Is(err, taskstore.ErrNoTask) {
 		return taskstore.Snapshot{ID: id, Place: taskstore.Gone}, nil
 	}
