@@ -29,6 +29,32 @@ type FetchLog interface {
 	Rollback() error
 }
 
+// An ending describes how a command ended. The files of a higher ending are more likely to be complete.
+type ending int
+
+const (
+	endCancelled ending = iota
+	endAborted          // the command was killed or could not start, or its record is missing
+	endFailed           // the command exited with its own error code
+	endSucceeded
+)
+
+// firstShellExit is the lowest exit code that stands for a signal or for a program that could not start.
+const firstShellExit = 126
+
+// endingOf classifies a finished task or element. The last attempt may be nil.
+func endingOf(status task.Status, last *task.Attempt) ending {
+	switch {
+	case status == task.StatusDone:
+		return endSucceeded
+	case status == task.StatusCancelled:
+		return endCancelled
+	case last != nil && last.Outcome == task.OutcomeFailed && last.Exit > 0 && last.Exit < firstShellExit:
+		return endFailed
+	}
+	return endAborted
+}
+
 // A Download implements --fetch for one task or array. It is not safe for concurrent use.
 type Download struct {
 	client ops.Queue
@@ -57,7 +83,7 @@ func (s *Canceller) fetch(ctx context.Context, r submit.Result) error {
 	case len(r.Last.Elements) > 0:
 		return d.report(d.saveArray(ctx, s.Task.ID))
 	case r.Last.Files > 0:
-		return d.report(d.save(ctx, TaskFiles(ctx, s.Client, r), func(string) task.Status { return r.Status }))
+		return d.report(d.save(ctx, TaskFiles(ctx, s.Client, r), func(string) ending { return endingOf(r.Status, &r.Last) }))
 	case lostfiles.Reason(r.Last) != "":
 		return fmt.Errorf("--fetch: %s: %s", r.ID, lostfiles.Reason(r.Last))
 	case r.Status == task.StatusDone:
@@ -142,31 +168,54 @@ func (d *Download) commit(spans []retries.Span) error {
 }
 
 func (d *Download) saveElements(ctx context.Context, runs map[task.ID]ops.Selection, spans []retries.Span) error {
-	byStatus := make(map[task.Status][]retries.Span)
-	for _, span := range spans {
-		byStatus[span.Status] = append(byStatus[span.Status], span)
-	}
-	// Elements with the same path have the same content, so the file is complete if one of them has succeeded.
-	unsuccessful := make(map[string]task.Status)
-	others := slices.DeleteFunc(slices.Sorted(maps.Keys(byStatus)), func(s task.Status) bool { return s == task.StatusDone })
-	for _, status := range append(others, task.StatusDone) {
-		if status == task.StatusDone && len(unsuccessful) == 0 {
+	byEnding := d.groupByEnding(ctx, runs, spans)
+	// Elements with the same path have the same content, so the highest ending applies to the file.
+	endings := make(map[string]ending)
+	for _, end := range slices.Sorted(maps.Keys(byEnding)) {
+		if end == endSucceeded && len(endings) == 0 {
 			break
 		}
-		paths, err := listPaths(d.files(ctx, runs, byStatus[status]))
+		paths, err := listPaths(d.files(ctx, runs, byEnding[end]))
 		if err != nil && !errors.Is(err, submit.ErrFilesIncomplete) {
 			return err
 		}
 		for _, path := range paths {
-			unsuccessful[path] = status
+			endings[path] = end
 		}
 	}
-	return d.save(ctx, d.files(ctx, runs, spans), func(path string) task.Status {
-		if status, found := unsuccessful[path]; found {
-			return status
+	return d.save(ctx, d.files(ctx, runs, spans), func(path string) ending {
+		if end, found := endings[path]; found {
+			return end
 		}
-		return task.StatusDone
+		return endSucceeded
 	})
+}
+
+// groupByEnding groups elements by their endings. It reads only the records of failed elements. An element
+// with [endFailed] is also listed under [endAborted].
+func (d *Download) groupByEnding(ctx context.Context, runs map[task.ID]ops.Selection, spans []retries.Span) map[ending][]retries.Span {
+	groups := make(map[ending][]retries.Span)
+	failed := make(map[task.ID][]array.Range)
+	for _, span := range spans {
+		end := endingOf(span.Status, nil)
+		groups[end] = append(groups[end], span)
+		if span.Status == task.StatusFailed || span.Status == task.StatusDead {
+			failed[span.Run] = append(failed[span.Run], span.Range)
+		}
+	}
+	for id, ranges := range failed {
+		run := runs[id]
+		run.Ranges = ops.MergeRanges(ranges)
+		// Without a record, an element stays aborted, which keeps local files and causes a warning.
+		_ = d.client.ElementRows(ctx, run, func(row submit.Row) error {
+			if endingOf(row.Status, row.Record) == endFailed {
+				span := retries.Span{Range: array.Range{First: row.Position, Last: row.Position}, Run: id, Status: row.Status}
+				groups[endFailed] = append(groups[endFailed], span)
+			}
+			return nil
+		})
+	}
+	return groups
 }
 
 // files returns the files of some elements as one tree.
@@ -206,16 +255,16 @@ func listPaths(files FileSource) (paths []string, err error) {
 	return paths, err
 }
 
-// save writes the files, except for those that must not replace a local file. The statusOf function
-// returns the state of the task or element that has left a path.
-func (d *Download) save(ctx context.Context, files FileSource, statusOf func(path string) task.Status) error {
+// save writes the files, except for those that must not replace a local file. The endOf function
+// returns the ending of the task or element that has left a path.
+func (d *Download) save(ctx context.Context, files FileSource, endOf func(path string) ending) error {
 	wanted := func(contents bool, read func(submit.File, io.Reader) error) error {
 		return files(contents, func(f submit.File, content io.Reader) error {
-			status := statusOf(f.Path)
-			if status == task.StatusDone || f.Mode.IsDir() {
+			end := endOf(f.Path)
+			if end == endSucceeded || f.Mode.IsDir() {
 				return read(f, content)
 			}
-			if !mayReplace(filepath.Join(d.dir, f.Path), f, status) {
+			if !mayReplace(filepath.Join(d.dir, f.Path), f, end) {
 				if contents {
 					d.kept = append(d.kept, f.Path)
 				}
@@ -233,13 +282,14 @@ func (d *Download) save(ctx context.Context, files FileSource, statusOf func(pat
 }
 
 // mayReplace reports whether the file of an unsuccessful run may be written to a local path. A failed run's
-// files are often wanted, such as a test report or a checkpoint. Its empty files are only opened redirections.
-func mayReplace(local string, f submit.File, status task.Status) bool {
+// files are often wanted, such as a test report or a checkpoint. An empty file is a result only if the command
+// exited by itself, as grep does without a match.
+func mayReplace(local string, f submit.File, end ending) bool {
 	existing, err := os.Lstat(local)
 	if err != nil || existing.Size() == 0 {
 		return true
 	}
-	return status != task.StatusCancelled && (f.Size > 0 || !f.Mode.IsRegular())
+	return end == endFailed || end == endAborted && (f.Size > 0 || !f.Mode.IsRegular())
 }
 
 // report prints what the download has written, and returns err.
