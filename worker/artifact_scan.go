@@ -8,8 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path"
-	"path/filepath"
 	"strings"
 	"syscall"
 
@@ -73,9 +71,9 @@ func scanArtifacts(ctx context.Context, root *os.Root, u upload) (blob.Manifest,
 	return blob.NewManifest(entries)
 }
 
-// warnAboutOmittedFiles records a warning if permissions exclude a part of a scratch directory from the
-// attempt's files, or if a symbolic link points to data outside the directory.
-func warnAboutOmittedFiles(dir string, r *task.Attempt) {
+// warnAboutUnreadableFiles records a warning if permissions exclude a part of a scratch directory from the
+// attempt's files.
+func warnAboutUnreadableFiles(dir string, r *task.Attempt) {
 	top, err := os.Lstat(dir)
 	if err != nil || !top.IsDir() {
 		return
@@ -91,20 +89,12 @@ func warnAboutOmittedFiles(dir string, r *task.Attempt) {
 		return
 	}
 	defer root.Close()
-	visited, hasOutwardLink := 0, false
+	visited := 0
 	_ = filetree.Walk(root, func(name string, e fs.DirEntry, err error) error {
 		if err == nil && e.Type().IsRegular() {
 			var f io.Closer
 			if f, err = openArtifact(root, top, name); err == nil {
 				_ = f.Close()
-			}
-		}
-		if err == nil && e.Type() == fs.ModeSymlink && !hasOutwardLink {
-			target, _ := root.Readlink(name)
-			hasOutwardLink = path.IsAbs(target) || !filepath.IsLocal(path.Join(path.Dir(name), target))
-			if hasOutwardLink {
-				const format = "%s; links that point outside the scratch directory are not downloaded, starting with %.100q"
-				r.Warning = strings.TrimPrefix(fmt.Sprintf(format, r.Warning, name), "; ")
 			}
 		}
 		denied := errors.Is(err, fs.ErrPermission)

@@ -19,7 +19,7 @@ func TestUnreadableFileCausesAWarning(t *testing.T) {
 		t.Fatal(err)
 	}
 	var r task.Attempt
-	if warnAboutOmittedFiles(dir, &r); !strings.HasSuffix(r.Warning, `"private"`) {
+	if warnAboutUnreadableFiles(dir, &r); !strings.HasSuffix(r.Warning, `"private"`) {
 		t.Errorf("warning = %q", r.Warning)
 	}
 }

@@ -29,8 +29,9 @@ type inheritance struct {
 	sources map[task.ID]*fileSource
 	removed map[removal]bool
 	entries atomic.Int64
-	uploads []sourceInputs
 	withDir task.ID // a source that had no scratch directory, if any
+
+	withInputs task.ID // a source that has its own input files, if any
 
 	inherits map[task.ID][]task.After     // the tasks from which each task has inherited directly
 	upstream map[task.ID]map[task.ID]bool // caches upstreamOf
@@ -94,7 +95,7 @@ func (d dependencyReader) listFiles(ctx context.Context, after []task.After) (*f
 	if err != nil {
 		return nil, err
 	}
-	l := &fileList{passed: passed, removed: h.newestRemovals(), uploads: h.uploads, origins: make(map[blob.Name]fileOrigin)}
+	l := &fileList{passed: passed, removed: h.newestRemovals(), withInputs: h.withInputs, origins: make(map[blob.Name]fileOrigin)}
 	if l.warning, err = h.dropExpired(ctx, passed); err != nil {
 		return nil, err
 	}
@@ -138,7 +139,7 @@ func (h *inheritance) add(ctx context.Context, a task.After) error {
 		h.withDir = a.Task
 	}
 	if in := spec.Inputs; in != nil && in.Files+in.ElementFiles != "" {
-		h.uploads = append(h.uploads, sourceInputs{a.Task, in})
+		h.withInputs = a.Task
 	}
 	var all []task.Artifacts
 	lists := make(map[string]bool)

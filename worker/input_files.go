@@ -126,13 +126,8 @@ type fileList struct {
 	origins map[blob.Name]fileOrigin   // has only the inherited entries
 	passed  map[blob.Name][]passedFile // see [fileList.addPassed]
 	removed []removal                  // by earlier tasks of the chain
-	uploads []sourceInputs             // the dependencies' own inputs, which are not inherited
-}
 
-// sourceInputs are the inputs of a task whose files are inherited.
-type sourceInputs struct {
-	task task.ID
-	*task.Inputs
+	withInputs task.ID // a dependency that has its own input files, if any
 }
 
 // add adds a manifest whose blobs are in the given namespace.
@@ -216,7 +211,10 @@ func (w *Worker) listInputs(ctx context.Context, a *attempt) (l fileList, err er
 		l.origins, l.warning = maps.Clone(inherited.origins), inherited.warning
 		l.add(inherited.entries, func(ref blob.Ref) string { return inherited.keys[ref] })
 		l.addPassed(inherited.passed)
-		l.addWarning(w.omittedInputWarning(ctx, a, l.entries, inherited))
+		if len(l.entries) == 0 && inherited.withInputs != "" {
+			const format = "the task started without files, because the unchanged inputs of task %s are not inherited; if it needs them, add --input"
+			l.addWarning(fmt.Sprintf(format, inherited.withInputs.Short()))
+		}
 		isRestored := func(r removal) bool { // by a direct dependency on an earlier writer
 			writer := l.origins[r.Path].Task
 			return writer != "" && task.CompareIDs(writer, r.Writer) <= 0
@@ -226,7 +224,7 @@ func (w *Worker) listInputs(ctx context.Context, a *attempt) (l fileList, err er
 	if l.entries, err = blob.NewManifest(l.entries); err != nil {
 		return l, err
 	}
-	warning, err := checkInputPaths(ctx, a, l)
+	warning, err := checkInputPaths(ctx, a, l.entries)
 	l.addWarning(warning)
 	return l, err
 }

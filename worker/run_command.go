@@ -226,7 +226,7 @@ func (w *Worker) awaitCommand(live, ctx context.Context, a *attempt, l *launch) 
 		r.Warning = strings.Trim(r.Warning+"; "+l.inputs.warning, "; ")
 	}
 	if scratch != nil && !scratch.isPristine() {
-		warnAboutOmittedFiles(dir, &r)
+		warnAboutUnreadableFiles(dir, &r)
 		if !w.storeFiles(live, a, dir, &r) {
 			w.keepFiles(live, a, dir, &r)
 		}

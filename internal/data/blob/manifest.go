@@ -38,6 +38,10 @@ type Entry struct {
 	Epoch    bool `json:"epoch,omitempty"`     // Modified is 0 because the time is the start of 1970, not unknown
 	Sticky   bool `json:"sticky,omitempty"`    // a directory has the sticky bit
 	HardLink Name `json:"hard_link,omitempty"` // the path of the same file's only entry without HardLink
+
+	// An input that is placed under its base name records the submitter's path, and the ID of the file there.
+	Source   Name   `json:"source,omitempty"`
+	SourceID string `json:"source_id,omitempty"`
 }
 
 // NewEntry returns an entry with the permissions and the modification time of a local file.

@@ -19,6 +19,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/data/blobstore"
+	"github.com/mwqueue/mw/internal/sys/dirid"
 	"github.com/mwqueue/mw/internal/sys/filetree"
 )
 
@@ -158,6 +159,9 @@ var errTooMany = fmt.Errorf("the inputs have more than %d files and directories;
 
 func (w walk) visit(ctx context.Context, local, name string, info fs.FileInfo) (err error) {
 	e := blob.NewEntry(name, info)
+	if path.Dir(name) == "." && !filepath.IsLocal(local) {
+		e.Source, e.SourceID = blob.Name(local), dirid.OfFile(local)
+	}
 	switch {
 	case info.IsDir():
 		return w.visitDir(ctx, local, name, e)
