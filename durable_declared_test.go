@@ -312,6 +312,92 @@ func TestCompensationAfterCancelIsBounded(t *testing.T) {
 	})
 }
 
+func TestCompensationDoesNotDependOnTheMomentOfTheCancellation(t *testing.T) {
+	block := func(ctx context.Context) (bool, error) {
+		<-ctx.Done()
+		return false, ctx.Err()
+	}
+	for moment, call := range map[string]func(*declaredTest, context.Context) error{
+		"step": func(_ *declaredTest, ctx context.Context) error {
+			_, err := mw.Step(ctx, "ship", block)
+			return err
+		},
+		"before a wait": func(_ *declaredTest, ctx context.Context) error {
+			if mw.FromContext(ctx).Attempt == 1 {
+				<-ctx.Done()
+			}
+			return mw.Sleep(ctx, "delivery", time.Hour)
+		},
+		"before a submit": func(d *declaredTest, ctx context.Context) error {
+			if mw.FromContext(ctx).Attempt == 1 {
+				<-ctx.Done()
+			}
+			_, err := d.child.Submit(ctx, d.Client(), "pack")
+			return err
+		},
+		"backoff of the task": func(_ *declaredTest, ctx context.Context) error {
+			_, err := mw.Step(ctx, "ship", func(context.Context) (bool, error) { return false, errOutage })
+			return err
+		},
+	} {
+		t.Run(moment, func(t *testing.T) {
+			testDeclared(t, func(d *declaredTest, ctx context.Context) (string, error) {
+				err := d.step(ctx, "charge", 0)
+				if err == nil {
+					err = call(d, ctx)
+				}
+				if !errors.Is(err, mw.ErrCancelled) {
+					return "", err
+				}
+				if err := mw.Sleep(ctx, "replay", time.Second); err != nil {
+					return "", err
+				}
+				return "", d.step(ctx, "refund", 0)
+			}, func(d *declaredTest) {
+				orPanic(0, d.task.Cancel(d.Context()))
+				d.expect("cancelled", "charge", "refund")
+			}, mw.Retry(1, mw.Backoff{First: time.Hour, Max: time.Hour}))
+		})
+	}
+}
+
+func TestRunningCompensationIsStoppedAtItsDeadline(t *testing.T) {
+	testDeclared(t, func(d *declaredTest, ctx context.Context) (_ string, err error) {
+		for _, name := range []string{"ship", "refund"} {
+			_, err = mw.Step(ctx, name, func(ctx context.Context) (bool, error) {
+				d.note(name)
+				<-ctx.Done()
+				return false, ctx.Err()
+			})
+		}
+		return "", err
+	}, func(d *declaredTest) {
+		orPanic(0, d.task.Cancel(d.Context()))
+		d.expect("cancelled", "ship", "refund")
+	})
+}
+
+func TestCancelFollowsAResume(t *testing.T) {
+	testDeclared(t, func(d *declaredTest, ctx context.Context) (string, error) {
+		if err := d.step(ctx, "setup", 1); err != nil {
+			return "", err
+		}
+		if err := mw.Sleep(ctx, "trial", time.Minute); err != nil {
+			return "", err
+		}
+		return "", d.step(ctx, "charge", 0)
+	}, func(d *declaredTest) {
+		stored := d.task
+		d.task = orPanic(stored.Resume(d.Context()))
+		d.Advance(time.Second)
+		orPanic(0, stored.Cancel(d.Context()))
+		d.expect("cancelled", "setup", "setup")
+		if err := stored.Cancel(d.Context()); !errors.Is(err, mw.ErrEnded) {
+			d.Errorf("the second cancellation returned %v, want ErrEnded", err)
+		}
+	})
+}
+
 func TestCancelledWorkflowLetsItsFunctionCompensate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, flow := &declaredTest{T: t, Queue: mwtest.New(t, nil)}, mw.NewWorkflow("flow")
@@ -343,6 +429,10 @@ func TestDeclaredMisuseFailsClearly(t *testing.T) {
 		"a select needs 1 to": func(_ *declaredTest, ctx context.Context) (string, error) { return selectOf(ctx, "empty") },
 		"cannot continue as child": func(d *declaredTest, ctx context.Context) (string, error) {
 			return "", d.child.ContinueAsNew(ctx, "")
+		},
+		"follows ContinueAsNew": func(d *declaredTest, ctx context.Context) (string, error) {
+			defer func() { _ = d.step(ctx, "delete", 0) }()
+			return "", d.kind.ContinueAsNew(ctx, "")
 		},
 		"valid only in Define": func(d *declaredTest, ctx context.Context) (string, error) {
 			_, err := d.child.Submit(ctx, d.Client(), "", mw.Durable())

@@ -41,8 +41,9 @@ const Forever time.Duration = math.MaxInt64
 // their recorded outcomes. Only steps may run on other goroutines. Submits, sends and waits ignore the cancellation of a
 // context that the handler has derived.
 //
-// If the task is cancelled while it is suspended, its wait returns [ErrCancelled]. The handler can then run further
-// steps for one minute, or for the task's Grace. The task ends as [Cancelled].
+// If the task is cancelled, a running attempt is stopped. The handler starts again, and its unfinished step or wait
+// returns [ErrCancelled]. It can then run further steps for one minute, or for the task's Grace. The task ends as
+// [Cancelled].
 func Durable() Option {
 	return Option{func(s *settings) error {
 		if s.codec == nil {
@@ -89,6 +90,7 @@ func StepWithRetry[T any](ctx context.Context, name string, times int, b Backoff
 
 // ContinueAsNew restarts a [Durable] function of this kind with new arguments and an empty journal. The task keeps its
 // ID, its keys and its unread messages. The handler must return the error, which matches [ErrSuspended].
+// A later step, wait, submit or send, such as a deferred cleanup, fails the task.
 func (k *Kind[A, R]) ContinueAsNew(ctx context.Context, args A) error {
 	f, err := requireFunction(ctx, journal.NextRun)
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 // These errors are the possible values of context.Cause for a handler's context. A handler must
 // return promptly when its context is cancelled, because the worker has no other way to stop it.
 var (
-	// ErrCancelled means that the task was cancelled. A wait of a [Durable] function also returns it.
+	// ErrCancelled means that the task was cancelled. A step or wait of a [Durable] function also returns it.
 	ErrCancelled = runner.ErrCancelled
 
 	// ErrTimedOut means that the task exceeded its [Timeout] or its [Expire] limit.

@@ -127,7 +127,8 @@ func (e *TaskError) Error() string {
 }
 
 // Cancel cancels the task and waits until the cancellation is recorded. By then, a running handler
-// has returned. The error wraps [ErrEnded] if the task had already finished.
+// has returned. The error wraps [ErrEnded] if the task had already finished. If the task was resumed, Cancel
+// cancels the task that continues it.
 func (t *Task[A, R]) Cancel(ctx context.Context) error {
 	if err := t.checkKind(ctx); err != nil {
 		return err

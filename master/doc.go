@@ -43,7 +43,7 @@
 //	Cancel         [delete /assign/W/T · create T's attempt (cancelled)] · create T's and the request's status
 //	CancelRunning  delete /assign/W/T · create /assign/W/T.cancel          W stops T and reports it
 //	CancelLost     delete /assign/dead/T.cancel · create T's attempt (cancelled) · create T's status
-//	Compensate     create /tasks/T/cancelling                              T's suspended function wakes up
+//	Compensate     create /tasks/T/cancelling                              T's function runs again, to compensate
 //	Confirm        create the request's status                             nothing remains to be done
 //	Edit           set T's spec, at the version that was just read
 //	Replace        create T's attempt (cancelled) · create T's status

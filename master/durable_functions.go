@@ -39,14 +39,15 @@ func (r reader) withWait(ctx context.Context, id task.ID, awaits string, a board
 	if wait.IsDeclared || awaits == journal.NextRun.String() {
 		requireCapability(&a.Spec, journal.DeclaredCapability)
 	}
-	a.Suspended, a.Awaited, a.Compensates = true, wait.Tasks, wait.IsDeclared
+	a.Suspended, a.Awaited, a.Compensates = true, wait.Tasks, a.Compensates || wait.IsDeclared
 	return a
 }
 
-// compensationDeadline returns the time until which a cancelled function may compensate.
-func (r reader) compensationDeadline(ctx context.Context, id task.ID, spec *task.Spec) (time.Time, error) {
+// compensationDeadline returns the time until which a cancelled function may compensate, and the zxid of its
+// cancellation.
+func (r reader) compensationDeadline(ctx context.Context, id task.ID, spec *task.Spec) (time.Time, int64, error) {
 	stat, _, err := r.s.Exists(ctx, journal.CancellingPath(id))
-	return stat.Ctime.Add(cmp.Or(time.Duration(spec.Grace), journal.DefaultGrace)), err
+	return stat.Ctime.Add(cmp.Or(time.Duration(spec.Grace), journal.DefaultGrace)), stat.Czxid, err
 }
 
 // requireCapability keeps a task that has been suspended away from workers that cannot replay its journal.

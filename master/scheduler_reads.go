@@ -293,8 +293,10 @@ func (r reader) children(ctx context.Context, id task.ID, a board.Answer) board.
 			return board.Answer{Err: err}
 		}
 	}
+	a.Compensates = slices.Contains(names, journal.DeclaredName)
+	var cancelZxid int64
 	if slices.Contains(names, journal.CancellingName) {
-		if a.CancelAt, err = r.compensationDeadline(ctx, id, &a.Spec); err != nil {
+		if a.CancelAt, cancelZxid, err = r.compensationDeadline(ctx, id, &a.Spec); err != nil {
 			return board.Answer{Err: err}
 		}
 	}
@@ -330,7 +332,8 @@ func (r reader) children(ctx context.Context, id task.ID, a board.Answer) board.
 			free = append(free, n)
 		}
 		a.Charged, a.NotBefore, awaits = attempt.Charged, starts, ""
-		if attempt.Again > 0 && !a.Spec.OverridesBackoff(n) {
+		isCutShort := attempt.Awaits == "" && stat.Czxid < cancelZxid // A compensation does not wait for a backoff.
+		if attempt.Again > 0 && !a.Spec.OverridesBackoff(n) && !isCutShort {
 			a.NotBefore, awaits = stat.Ctime.Add(time.Duration(attempt.Again)), attempt.Awaits
 		}
 	}

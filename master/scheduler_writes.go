@@ -299,6 +299,9 @@ func (w writer) add(b *batch, i int, m board.Move, now time.Time) {
 		b.add(i, createAssignment, w.assignOp(m))
 	case board.Requeue:
 		b.add(i, other, takeOps(m, now)...)
+		if m.Renamed { // The worker has died while it stopped a cancelled function.
+			b.add(i, other, createOp(journal.CancellingPath(id), nil))
+		}
 	case board.EndDead, board.EndLost, board.EndExpired:
 		if m.From != "" {
 			b.add(i, other, takeOps(m, now)...)

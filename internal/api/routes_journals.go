@@ -65,6 +65,7 @@ type EntryRequest struct {
 
 	Durable bool           `json:"durable,omitempty" doc:"The job's function is declared durable. The remaining fields require it."`
 	Begin   bool           `json:"begin,omitempty" doc:"The step, child or send is about to run, so earlier failures become final."`
+	Cancel  bool           `json:"cancel,omitempty" doc:"The call receives the task's cancellation. Set it with begin or in a wait, as the journal's field cancelling describes."`
 	Task    task.ID        `json:"task,omitempty" doc:"The task that a result waits for."`
 	Cases   []journal.Case `json:"cases,omitempty" doc:"The events that a select waits for."`
 }

@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/record/bulk"
 	"github.com/mwqueue/mw/internal/security/audit"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -44,7 +48,8 @@ var ErrUnconfirmed = submit.ErrUnconfirmed
 // [submit.ErrFinal] if a user named it, and is omitted if a filter matched it. [Remove] applies only
 // to finished tasks; see [submit.Client.RemoveMany]. If Control returns an error, some requests were
 // not sent. The action also applies to the steps of a workflow that a user named; see
-// [submit.Client.ReleaseWorkflow] for the exception.
+// [submit.Client.ReleaseWorkflow] for the exception. Cancelling a named task that was resumed cancels the task that
+// continues it.
 func (d Direct) Control(ctx context.Context, action Action, targets Targets, report func(task.ID, error)) error {
 	cancel := func(ctx context.Context, ids []task.ID, answered func(task.ID, error)) error {
 		return d.client.CancelManyWithin(ctx, ids, time.Duration(targets.ConfirmWithin), answered)
@@ -57,7 +62,11 @@ func (d Direct) Control(ctx context.Context, action Action, targets Targets, rep
 	}
 	ids := targets.IDs
 	if !targets.Matched {
-		ids = d.eligible(ctx, action, ids, report)
+		if action == Cancel {
+			ids, report = d.cancellable(ctx, ids, report)
+		} else {
+			ids = d.eligible(ctx, action, ids, report)
+		}
 		switch action { // The master cancels the steps of a workflow by itself.
 		case Hold:
 			send = d.withWorkflows(d.client.HoldWorkflow, send)
@@ -104,6 +113,54 @@ func (d Direct) eligible(ctx context.Context, action Action, ids []task.ID, repo
 	return eligible
 }
 
+// cancellable is like eligible, but replaces each resumed task with the task that continues it. It also returns a
+// report function that converts the IDs back.
+func (d Direct) cancellable(ctx context.Context, ids []task.ID, report func(task.ID, error)) ([]task.ID, func(task.ID, error)) {
+	resumed := make(map[task.ID][]task.ID) // the named tasks, by the task that continues them
+	targets := d.eligible(ctx, Cancel, ids, func(id task.ID, err error) {
+		var next task.ID
+		if errors.Is(err, submit.ErrFinal) {
+			next, err = d.continuedBy(ctx, id)
+		}
+		if err != nil {
+			report(id, err)
+			return
+		}
+		resumed[next] = append(resumed[next], id)
+	})
+	for _, next := range slices.Sorted(maps.Keys(resumed)) {
+		if slices.Contains(targets, next) {
+			resumed[next] = append(resumed[next], next)
+		} else {
+			targets = append(targets, next)
+		}
+	}
+	return targets, func(id task.ID, err error) {
+		if len(resumed[id]) == 0 {
+			report(id, err)
+		}
+		for _, named := range resumed[id] {
+			report(named, err)
+		}
+	}
+}
+
+// continuedBy returns the unfinished task that has resumed a finished task. The error is [submit.ErrFinal] if there is
+// none.
+func (d Direct) continuedBy(ctx context.Context, id task.ID) (next task.ID, _ error) {
+	err := d.withSnapshot(ctx, id, func(s *coordinator.Session, t *taskstore.Snapshot) (err error) {
+		if t.Status != task.StatusDone {
+			t, err = d.continuation(ctx, s, t)
+		}
+		next = t.ID
+		return err
+	})
+	if err == nil && next == id || errors.Is(err, submit.ErrNoTask) {
+		err = submit.ErrFinal
+	}
+	return next, err
+}
+
 // ControlOne applies an action to one task.
 func ControlOne(ctx context.Context, c Controller, action Action, id task.ID) error {
 	var reported error
@@ -112,8 +169,23 @@ func ControlOne(ctx context.Context, c Controller, action Action, id task.ID) er
 }
 
 // RequestCancel queues a cancel request without waiting for a master. The error wraps
-// [submit.ErrFinal] if the task has already finished.
-func (d Direct) RequestCancel(ctx context.Context, ref Ref) (request Ref, err error) {
+// [submit.ErrFinal] if the task has already finished, unless an unfinished task has resumed it. That task is then
+// cancelled instead.
+func (d Direct) RequestCancel(ctx context.Context, ref Ref) (Ref, error) {
+	request, err := d.requestCancel(ctx, ref)
+	if !errors.Is(err, submit.ErrFinal) {
+		return request, err
+	}
+	switch next, failed := d.continuedBy(ctx, ref.ID); {
+	case failed == nil:
+		return d.requestCancel(ctx, Ref{ID: next})
+	case !errors.Is(failed, submit.ErrFinal):
+		return request, failed
+	}
+	return request, err
+}
+
+func (d Direct) requestCancel(ctx context.Context, ref Ref) (request Ref, err error) {
 	h := d.handleOf(ref)
 	send := func() error {
 		sent, err := h.RequestCancel(ctx)

@@ -211,6 +211,8 @@ func (b *Board) controlMove(verb string, u Unit, r *record, w *worker) (m Move, 
 	}
 	if (w.alive || b.workers.mustAwaitSession(w, u)) && w.reg.Cancels || m.LostAfter > 0 && (!w.died || len(b.workers.sharers[u]) > 0) {
 		m.Kind = CancelRunning
+	} else if !w.alive && b.mayCompensate(u) { // The recovery of the worker's tasks restarts the function.
+		m = Move{Kind: Compensate, Unit: u}
 	}
 	return m, w.registered || !w.alive
 }

@@ -96,7 +96,7 @@ type Answer struct {
 	Begun      bool        // the task is an array, and some elements have run or were cancelled
 
 	Awaited     []task.Seq // the tasks whose end wakes a suspended task
-	Compensates bool       // a cancellation wakes the suspended task, instead of ending it
+	Compensates bool       // a cancellation makes the task run again, instead of ending it
 	CancelAt    time.Time  // when the compensation of a cancelled task is stopped, on ZooKeeper's clock; zero if none has begun
 
 	Elements arrays.Found // set if the question's Read is Elements

@@ -124,7 +124,7 @@ const (
 	Edit                      // rewrite the spec of a waiting task
 	Replace                   // cancel a waiting task in favor of a newer debounced task
 	ReleaseOrder              // mark a failed task, so that it stops blocking its order key
-	Compensate                // wake a suspended function, so that it can handle its cancellation
+	Compensate                // make a function run again, so that it can handle its cancellation
 )
 
 // kindNames appear in GET /api/board, so they must not change.
@@ -284,7 +284,11 @@ func (b *Board) moveDone(m Move, r *record) {
 		b.assignmentCreated(&m, r)
 	case Requeue:
 		b.unitRecovered(m, r)
-		b.requeue(m.Unit, r)
+		if m.Renamed { // The read finds the deadline of the compensation.
+			b.reread(m.Unit, r, "")
+		} else {
+			b.requeue(m.Unit, r)
+		}
 	case EndDead, EndLost, EndExpired:
 		if m.From != "" {
 			b.unitRecovered(m, r)

@@ -135,7 +135,7 @@ func (b *Board) wakeWaiters(u Unit) {
 	}
 }
 
-// mayCompensate reports whether the cancellation of an unassigned task wakes its function. A held task cannot run.
+// mayCompensate reports whether a task's cancellation makes its function run again. A held task cannot run.
 func (b *Board) mayCompensate(u Unit) bool {
 	w := b.waits.byTask[u]
 	return w.compensates && w.cancelAt.IsZero() && !b.directives.holds[u].held

@@ -278,6 +278,9 @@ func (p *planner) recoverTask(l lostUnit, w *worker, r *record) Move {
 	m := Move{Kind: Requeue, Unit: l.unit, From: l.worker, Attempt: int(r.attempts) + 1, Charged: l.charged, Version: l.version}
 	if m.Allocation = l.allocation; l.cancelled {
 		m.Kind, m.Deaths, m.Renamed, m.Started = CancelLost, int(r.deaths), true, l.assignment.Since
+		if b.mayCompensate(l.unit) {
+			m.Kind, m.Outcome = Requeue, task.OutcomeCancelled
+		}
 		return m
 	}
 	m.Outcome, m.Started = w.excuse(r, l.outcome()), max(0, l.assignment.Started, l.assignedAt.UnixMilli())

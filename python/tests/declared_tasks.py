@@ -204,7 +204,49 @@ def cancel_the_child():
 
 
 @durable
+async def interrupted_saga(path: Path):
+    try:
+        await asyncio.gather(*(mw.astep(name, anote_and_block, path, name) for name in ("flight", "hotel")))
+    except mw.Cancelled:
+        await mw.astep("refund", anote, path, "refund")
+        raise
+
+
+async def anote_and_block(path, text):
+    note(path, text)
+    await asyncio.sleep(600)
+
+
+@durable
+async def cancel_the_losers(path: Path):
+    async def win():
+        while "slow" not in path.read_text():
+            await asyncio.sleep(0.01)
+
+    losers = (
+        asyncio.create_task(mw.asleep("deadline", "1h")),
+        asyncio.create_task(mw.astep("slow", anote_and_block, path, "slow")),
+    )
+    await mw.astep("fast", win)
+    for loser in losers:
+        loser.cancel()
+    return await mw.areceive("inbox")
+
+
+@durable
+def subscribe(path: Path):
+    mw.step("setup", fail_once, path, "setup")
+    mw.sleep("trial", "1h")
+
+
+@durable
 def misuse(case):
+    def with_cleanup():
+        try:
+            mw.continue_as_new(case)
+        finally:
+            mw.step("delete", print)
+
     def in_thread():
         with ThreadPoolExecutor(1) as threads:
             threads.submit(contextvars.copy_context().run, mw.sleep, "pause", 1).result()
@@ -213,8 +255,15 @@ def misuse(case):
         {
             "nested": lambda: mw.step("outer", mw.select, "inner", "topic"),
             "thread": in_thread,
+            "cleanup": with_cleanup,
             "executor": lambda: mw.Executor().submit(print),
         }[case]()
+
+
+@durable
+def step_in_a_bare_thread():
+    with ThreadPoolExecutor(1) as threads:
+        threads.submit(mw.step, "print", print).result()
 
 
 @durable

@@ -182,9 +182,37 @@ def test_a_cleanup_can_wait_and_fail(suspended):
     assert (error.state, error.remote_message) == ("cancelled", "the child is cancelled")
 
 
+@on_workers
+def test_running_steps_receive_the_cancellation(path):
+    handle = tasks.interrupted_saga.submit(path)
+    eventually(lambda: len(effects(path)) == 2)
+    assert handle.cancel() and handle.exception(PATIENCE).state == "cancelled"
+    assert sorted(effects(path)) == ["flight", "hotel", "refund"]
+
+
+@on_one_worker
+def test_cancel_follows_a_resume(suspended, path):
+    stored = tasks.subscribe.submit(path)
+    assert stored.exception(PATIENCE).state == "failed"
+    resumed = suspended(stored.resume(), "sleep")
+    assert stored.cancel() and resumed.exception(PATIENCE).state == "cancelled"
+    assert not stored.cancel()
+
+
+def test_a_cancelled_step_and_sleep_stay_cancelled_in_a_replay(suspended, path):
+    handle = suspended(tasks.cancel_the_losers.submit(path), "receive")
+    handle.send("inbox", "hello")
+    assert handle.result(PATIENCE) == "hello" and effects(path) == ["slow"]
+
+
+def test_a_step_in_a_thread_without_the_context_names_the_remedy():
+    assert "copy_context" in str(tasks.step_in_a_bare_thread.submit().exception(PATIENCE))
+
+
 @pytest.mark.parametrize(
     ("task", "case", "message"),
     [
+        (tasks.misuse, "cleanup", "step('delete') has not run, because it follows continue_as_new"),
         (tasks.misuse, "nested", "inside the step 'outer'"),
         (tasks.misuse, "thread", "only the thread that runs"),
         (tasks.misuse, "executor", "inside a step"),

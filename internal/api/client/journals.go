@@ -44,6 +44,6 @@ func (c *Client) PeekJournal(ctx context.Context, instance, job string) (journal
 // WriteEntry performs one step, sleep or receive of a remote worker's job.
 func (c *Client) WriteEntry(ctx context.Context, instance, job string, r journal.Request) (journal.Reply, error) {
 	in := api.EntryRequest{Job: job, Key: r.Key, Failure: r.Failure, Value: r.Value, Seconds: r.Seconds, Sent: r.Sent}
-	in.Durable, in.Begin, in.Task, in.Cases = r.Durable, r.Begin, r.Task, r.Cases
+	in.Durable, in.Begin, in.Cancel, in.Task, in.Cases = r.Durable, r.Begin, r.Cancel, r.Task, r.Cases
 	return call(ctx, c, api.WriteEntry, named(instance, in))
 }

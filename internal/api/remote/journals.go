@@ -41,7 +41,7 @@ func (w *Worker) WriteEntry(ctx context.Context, in api.EntryRequest) (reply jou
 	if err == nil {
 		reply, err = writer.Apply(ctx, w.s, journal.Request{
 			Key: in.Key, Failure: in.Failure, Value: in.Value, Seconds: in.Seconds, Sent: in.Sent,
-			Durable: in.Durable, Begin: in.Begin, Task: in.Task, Cases: in.Cases,
+			Durable: in.Durable, Begin: in.Begin, Cancel: in.Cancel, Task: in.Task, Cases: in.Cases,
 		})
 	}
 	if err != nil {

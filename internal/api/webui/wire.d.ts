@@ -128,6 +128,7 @@ export interface EndedTask {
 export interface EntryRequest {
   "attempts"?: number;
   "begin"?: boolean;
+  "cancel"?: boolean;
   "cases"?: Array<JournalCase>;
   "detail"?: string;
   "durable"?: boolean;
@@ -1116,6 +1117,7 @@ export interface JournalEntry {
 
 export interface JournalListing {
   "awaits"?: string;
+  "cancelling"?: boolean;
   "entries": Array<JournalEntry> | null;
   "input"?: string | Record<string, any>;
   "legacy"?: boolean;

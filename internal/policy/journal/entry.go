@@ -208,7 +208,7 @@ type Entry struct {
 	Task      task.ID `json:"task,omitempty"`      // The task that a result waits for.
 	Cases     []Case  `json:"cases,omitempty"`     // The events that a select waits for.
 	Winner    *int    `json:"winner,omitempty"`    // The index of the case that has ended a select.
-	Cancelled bool    `json:"cancelled,omitempty"` // A cancellation of the task has ended the wait.
+	Cancelled bool    `json:"cancelled,omitempty"` // A cancellation of the task has ended the call.
 }
 
 // IsFinal reports whether every replay gets the entry's outcome.
@@ -230,6 +230,8 @@ type Listing struct {
 	Legacy bool      `json:"legacy,omitempty"` // The journal began without the declaration, so it has no children and sends.
 	Input  task.Tail `json:"input,omitempty"`  // The payload with which the function has continued. It replaces the job's payload.
 	Awaits string    `json:"awaits,omitempty"` // The job must not call the function, but stop and report this text.
+
+	Cancelling bool `json:"cancelling,omitempty"` // The task was cancelled. Calls must set cancel until one of them has returned the cancellation.
 }
 
 // Progress describes the earlier runs of a durable function, so that an attempt can find their children and messages.
@@ -256,6 +258,7 @@ type Request struct {
 	// Only declared functions set these fields. With Attempts, Seconds is a step's backoff.
 	Durable bool
 	Begin   bool // an effect is about to run, so earlier failures become final
+	Cancel  bool // the function has yet to receive the cancellation; see [Listing].Cancelling
 	Task    task.ID
 	Cases   []Case
 }
@@ -288,8 +291,8 @@ func (r *Request) Check() error {
 		return Refusef("sent has at most %d digests of 32 characters", maxSentPerEntry)
 	case r.Durable:
 		return r.checkDeclared()
-	case r.Kind != Step && r.Kind != Sleep && r.Kind != Receive, r.Begin, r.Task != "", len(r.Cases) > 0:
-		return Refusef("only a function that is declared durable can use begin, task, cases, or the kind %s", r.Kind)
+	case r.Kind != Step && r.Kind != Sleep && r.Kind != Receive, r.Begin, r.Cancel, r.Task != "", len(r.Cases) > 0:
+		return Refusef("only a function that is declared durable can use begin, cancel, task, cases, or the kind %s", r.Kind)
 	}
 	return nil
 }
@@ -301,6 +304,8 @@ func (r *Request) checkDeclared() error {
 		return Refusef("a declared function cannot set rerun: its last failure runs again by itself")
 	case r.Begin && (r.MaySuspend() || r.Failed || len(r.Value) > 0):
 		return Refusef("begin belongs to a step, a child or a send, and has no outcome")
+	case r.Cancel && !r.Begin && !r.IsWait():
+		return Refusef("cancel belongs to a wait, or to a request with begin")
 	case r.IsBackoff() && (r.Attempts < 1 || r.Failed || len(r.Value) > 0):
 		return Refusef("a backoff has attempts and seconds, but neither a value nor failed")
 	case r.Task != "" && (r.Kind != Result || !isTask):

@@ -100,7 +100,7 @@ func (f *Function) Start(ctx context.Context, kind, name string) (Entry, error) 
 	if err == nil && reply.Awaits != "" {
 		err = f.backOff(ctx, reply)
 	}
-	if reply.IsFinal() { // A cancellation has ended the backoff.
+	if reply.IsFinal() { // A cancellation has ended the call.
 		e = reply.Entry
 	}
 	return e, err
@@ -148,6 +148,10 @@ func (f *Function) start(kind, name string) (Entry, error) {
 	if err := key.check(); err != nil {
 		return Entry{}, f.abort(key.Label(), err)
 	}
+	if h := f.run.Halt(); h != nil && h.Awaits == NextRun.String() { // No replay would make up for the call.
+		return Entry{}, f.run.replaceHalt(&Halt{Refused: true, Reason: key.Label() + " has not run, because it follows " +
+			`ContinueAsNew: make the call earlier, and not in a deferred function; "mw resume" starts the next run without it`})
+	}
 	e := f.run.stored[key]
 	switch {
 	case e == nil:
@@ -179,15 +183,16 @@ func (f *Function) check() error {
 }
 
 // begin makes the attempt's failures final before an effect can act on them, and continues a stored backoff.
-// It also announces a submit or a send.
+// It also announces a submit or a send, and receives the task's cancellation.
 func (f *Function) begin(e Entry) (Reply, error) {
 	f.mu.Lock()
 	failures, isNeeded := f.failures, f.failures > f.final || e.Attempts > 0 || e.IsAnnounced()
 	f.mu.Unlock()
-	if !isNeeded {
+	request := Request{Key: e.Key, Begin: true, Cancel: f.awaitsCancellation()}
+	if !isNeeded && !request.Cancel {
 		return Reply{}, nil
 	}
-	reply, err := f.apply(f.live, Request{Key: e.Key, Begin: true})
+	reply, err := f.apply(f.live, request)
 	if err == nil {
 		f.mu.Lock()
 		f.final = max(f.final, failures)
@@ -195,6 +200,9 @@ func (f *Function) begin(e Entry) (Reply, error) {
 	}
 	return reply, err
 }
+
+// awaitsCancellation reports whether the task was cancelled, and no call has returned the cancellation yet.
+func (f *Function) awaitsCancellation() bool { return f.Cancelling && !f.run.State().Cancelled }
 
 // backOff waits for a step's next try. It suspends the task if the wait is long and no other effect is running.
 func (f *Function) backOff(ctx context.Context, reply Reply) error {
@@ -306,6 +314,7 @@ func (f *Function) Return(stop func(), failure string) {
 }
 
 func (f *Function) await(r Request) (Reply, error) {
+	r.Cancel = r.IsWait() && f.awaitsCancellation()
 	reply, err := f.apply(f.live, r)
 	if err == nil && reply.Awaits != "" {
 		err = f.run.halt(Suspend(reply.Awaits, Duration(reply.RetryAfter)))

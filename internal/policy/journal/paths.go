@@ -43,7 +43,13 @@ func SkipName(k Key) string { return SkipPrefix + Hash(k.String()) }
 // follows. With [SkipPrefix], version 1.2 does not count the request as a message.
 const RerunPrefix = SkipPrefix + "rerun-"
 
-// CancellingName is the child of a task that the master creates to make a suspended function compensate.
+// DeclaredName is the child of a task whose declared function has started, and must compensate after a cancellation.
+const DeclaredName = "declared"
+
+// DeclaredPath returns the path of a task's [DeclaredName].
+func DeclaredPath(id task.ID) string { return task.Path(id) + "/" + DeclaredName }
+
+// CancellingName is the child of a task that makes its function compensate. It is created between two attempts.
 const CancellingName = "cancelling"
 
 // CancellingPath returns the path of a task's [CancellingName].

@@ -65,7 +65,7 @@ type State struct {
 	Warning    string // for the attempt's record
 	Progressed bool   // a declared function has completed a new entry, so its retries count from zero
 	Declared   bool   // see [Run.Declare]
-	Cancelled  bool   // a wait has delivered the cancellation of the task
+	Cancelled  bool   // a call has delivered the cancellation of the task
 }
 
 // Warnings returns the warnings for the attempt's record.
@@ -247,6 +247,14 @@ func (r *Run) halt(h *Halt) error {
 	defer r.mu.Unlock()
 	r.state.Halt = cmp.Or(r.state.Halt, h)
 	return r.state.Halt
+}
+
+// replaceHalt changes the reason why the attempt must end.
+func (r *Run) replaceHalt(h *Halt) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.state.Halt = h
+	return h
 }
 
 // Halt returns the reason why the attempt must end, or nil. A nil Run has none.

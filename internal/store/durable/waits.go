@@ -126,7 +126,7 @@ func (w *Writer) tryWait(ctx context.Context, s *coordinator.Session, r journal.
 		isStored = p.Task == r.Task && (p.Declared || !r.Durable)
 		p.Task, p.Declared = r.Task, p.Declared || r.Durable
 	}
-	if r.Begin && p.Seconds == nil {
+	if r.Begin && p.Seconds == nil && !r.Cancel {
 		return journal.Reply{Entry: p.Entry}, w.makeFailuresFinal(ctx, s)
 	}
 	if r.Durable {
@@ -139,8 +139,8 @@ func (w *Writer) tryWait(ctx context.Context, s *coordinator.Session, r journal.
 		p.consume(journal.SkipName(r.Key))
 	}
 	switch {
-	case p.Cancelled:
-		p.Done, p.Failure = true, journal.Failure{}
+	case p.Cancelled || r.Cancel:
+		p.Done, p.Cancelled, p.Failure = true, true, journal.Failure{}
 	case r.Kind == journal.Result && len(p.ended) > 0:
 		return journal.Reply{Entry: journal.Entry{Key: r.Key}, Ready: true}, nil
 	case r.Begin && (p.isSkipped || p.IsDue(now)):

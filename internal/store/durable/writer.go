@@ -58,7 +58,7 @@ var errElement = journal.Refusef("an element of a job array or a fan-out has no 
 
 // Load fences all earlier attempts, and returns the entries for an undeclared function.
 func (w *Writer) Load(ctx context.Context, s *coordinator.Session) ([]journal.Entry, error) {
-	if _, err := w.startAttempt(ctx, s, false); err != nil {
+	if _, _, err := w.startAttempt(ctx, s, false); err != nil {
 		return nil, err
 	}
 	l, err := List(ctx, s, w.id)
@@ -67,19 +67,19 @@ func (w *Writer) Load(ctx context.Context, s *coordinator.Session) ([]journal.En
 
 // Open is like [Writer.Load], for a declared function. The entries are in the order of their last writes.
 func (w *Writer) Open(ctx context.Context, s *coordinator.Session) (l journal.Listing, err error) {
-	h, err := w.startAttempt(ctx, s, true)
+	h, isCancelling, err := w.startAttempt(ctx, s, true)
 	switch {
 	case err != nil:
 		return l, err
 	case h.Continuing:
 		return journal.Listing{Entries: []journal.Entry{}, Awaits: journal.NextRun.String()}, nil
 	case h.Entries == 0:
-		return journal.Listing{Entries: []journal.Entry{}, Origin: h.Origin}, nil
+		return journal.Listing{Entries: []journal.Entry{}, Origin: h.Origin, Cancelling: isCancelling}, nil
 	}
 	if l, err = list(ctx, s, w.id, func(stat coordinator.Stat) int64 { return stat.Mzxid }); err != nil {
 		return l, err
 	}
-	l.Origin, l.Legacy = h.Origin, h.Legacy
+	l.Origin, l.Legacy, l.Cancelling = h.Origin, h.Legacy, isCancelling
 	if at := slices.IndexFunc(l.Entries, func(e journal.Entry) bool { return e.Key == journal.Input }); at >= 0 {
 		l.Input = l.Entries[at].Value
 		if blob := l.Entries[at].Blob; blob != "" {
@@ -89,14 +89,16 @@ func (w *Writer) Open(ctx context.Context, s *coordinator.Session) (l journal.Li
 	return l, err
 }
 
-// startAttempt advances the head's version, and marks the failures that run again. It returns the new head.
-func (w *Writer) startAttempt(ctx context.Context, s *coordinator.Session, isDeclared bool) (h head, err error) {
+// startAttempt advances the head's version, and marks the failures that run again. It returns the new head, and
+// whether a declared function must compensate.
+func (w *Writer) startAttempt(ctx context.Context, s *coordinator.Session, isDeclared bool) (h head, isCancelling bool, err error) {
 	if w.Spec.Array != nil {
-		return h, errElement
+		return h, false, errElement
 	}
 	var reads []coordinator.Read
 	if isDeclared {
-		reads = append(reads, coordinator.ReadData(task.AssignPath))
+		reads = append(reads, coordinator.ReadData(task.AssignPath), coordinator.ReadExists(journal.CancellingPath(w.Task)),
+			coordinator.ReadExists(journal.DeclaredPath(w.Task)), coordinator.ReadExists(task.Path(w.Task)))
 	}
 	err = w.transact(func() error {
 		got, _, err := w.read(ctx, s, reads...)
@@ -116,9 +118,16 @@ func (w *Writer) startAttempt(ctx context.Context, s *coordinator.Session, isDec
 		if err != nil {
 			return err
 		}
+		if isDeclared {
+			cancelling, declared, spec := got[1], got[2], got[3]
+			isCancelling = cancelling.Err == nil
+			if declared.Err != nil && spec.Err == nil && !w.Spec.AtMostOnce {
+				ops = append(ops, coordinator.CreateOp(journal.DeclaredPath(w.Task), nil, coordinator.Persistent))
+			}
+		}
 		return w.write(ctx, s, h, ops...)
 	})
-	return h, err
+	return h, isCancelling, err
 }
 
 // Peek reads the journal's progress without writing.
@@ -167,7 +176,7 @@ func (w *Writer) Apply(ctx context.Context, s *coordinator.Session, r journal.Re
 		return reply, journal.Refusef("the name contains the value of a secret, and names are not private: choose another name")
 	}
 	if r.Begin && r.IsAnnounced() {
-		reply.Entry, err = w.announce(ctx, s, r.Key)
+		reply.Entry, err = w.announce(ctx, s, r.Key, r.Cancel)
 	} else if r.Begin || r.IsWait() {
 		err = w.transact(func() (err error) {
 			reply, err = w.tryWait(ctx, s, r)
@@ -182,8 +191,9 @@ func (w *Writer) Apply(ctx context.Context, s *coordinator.Session, r journal.Re
 	return reply, err
 }
 
-// announce stores the entry of a submit or a send without an outcome, unless the entry exists.
-func (w *Writer) announce(ctx context.Context, s *coordinator.Session, key journal.Key) (journal.Entry, error) {
+// announce stores the entry of a submit or a send without an outcome, unless the entry exists. A cancellation
+// ends only a new call, because an announced call may have taken effect.
+func (w *Writer) announce(ctx context.Context, s *coordinator.Session, key journal.Key, cancel bool) (journal.Entry, error) {
 	var r record
 	err := w.transact(func() error {
 		got, _, err := w.read(ctx, s, coordinator.ReadData(journal.EntryPath(w.id, key)))
@@ -192,6 +202,9 @@ func (w *Writer) announce(ctx context.Context, s *coordinator.Session, key journ
 		}
 		if err != nil || r.IsFinal() {
 			return err
+		}
+		if cancel && r.written == 0 {
+			r.Done, r.Cancelled = true, true
 		}
 		err = w.put(ctx, s, true, &r.Entry, r.size, encode(r))
 		w.isKnown = false // The outcome replaces this entry, so it needs the entry's size.

@@ -9,6 +9,7 @@ import (
 	"cmp"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -39,6 +40,8 @@ type Report struct {
 	Result // of the latest [Writer.Write]
 
 	cancelled bool   // the assignment was renamed; see task.CancelPath
+	isChecked bool   // the cancelled task was checked for a durable function
+	restarts  bool   // the cancelled task runs again, so that its function can compensate
 	noWebhook bool   // the delivery was rejected
 	noHook    bool   // the hook was rejected
 	skip      int    // the sequence numbers to skip before the hook
@@ -83,6 +86,9 @@ func (r *Report) appendOps(ops []coordinator.Op) []coordinator.Op {
 	ops = append(ops, coordinator.DeleteOp(r.assignmentPath(), coordinator.AnyVersion))
 	if r.Attempt != 0 {
 		ops = append(ops, coordinator.CreateOp(task.AttemptPath(r.Task, r.Attempt), r.EncodedRecord(), coordinator.Persistent))
+	}
+	if r.restarts {
+		ops = append(ops, coordinator.CreateOp(journal.CancellingPath(r.Task), nil, coordinator.Persistent))
 	}
 	if r.Status == "" {
 		return ops

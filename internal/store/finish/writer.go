@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/record/webhook"
 	"github.com/mwqueue/mw/task"
 )
@@ -66,6 +67,9 @@ func (w Writer) commit(ctx context.Context, reports []*Report) (n int, err error
 	if ctx.Err() != nil {
 		return 0, context.Cause(ctx)
 	}
+	if err := w.findCompensations(ctx, reports); err != nil {
+		return 0, err
+	}
 	if err := w.readMissingSpecs(ctx, reports); err != nil {
 		return 0, err
 	}
@@ -86,6 +90,38 @@ func (w Writer) commit(ctx context.Context, reports []*Report) (n int, err error
 		w.resolveUnknown(ctx, reports)
 	}
 	return len(reports), err
+}
+
+// findCompensations removes the status from the reports of cancelled durable functions that have yet to compensate.
+// The master completes their cancellations.
+func (w Writer) findCompensations(ctx context.Context, reports []*Report) error {
+	for _, r := range reports {
+		if !r.cancelled || r.isChecked || r.Status != task.StatusCancelled {
+			continue
+		}
+		restarts, err := w.mustCompensate(ctx, r.Task)
+		if err != nil && !errors.Is(err, coordinator.ErrNoNode) && !errors.Is(err, coordinator.ErrNoAuth) {
+			return err
+		}
+		r.isChecked = true
+		if restarts {
+			r.restarts, r.Status = true, ""
+		}
+	}
+	return nil
+}
+
+// mustCompensate reports whether a task is a declared function that can run, and has not begun to compensate.
+func (w Writer) mustCompensate(ctx context.Context, id task.ID) (bool, error) {
+	names, _, err := w.Session.Children(ctx, task.Path(id))
+	if err != nil || !slices.Contains(names, journal.DeclaredName) || slices.Contains(names, journal.CancellingName) {
+		return false, err
+	}
+	if !slices.Contains(names, task.HeldName) {
+		return true, nil
+	}
+	data, _, err := w.Session.Get(ctx, task.HeldPath(id))
+	return err == nil && !task.ParseHeld(data), err
 }
 
 // readMissingSpecs reads the specs of tasks that were cancelled before the worker had read them, because their
@@ -127,6 +163,8 @@ func (w Writer) repair(ctx context.Context, r *Report, path string, cause error)
 		r.noHook = true
 	case missing && path == r.assignmentPath():
 		return w.followRename(ctx, r)
+	case path == journal.CancellingPath(r.Task):
+		r.restarts = false
 	case missing: // The task was deleted.
 		r.Attempt, r.Status = 0, ""
 	case exists && path == task.StatusPath(r.Task):

@@ -35,7 +35,8 @@ worker's). The task is in the state "cancelling" until the command has exited.
 
 Each ID is printed once its task is cancelled. If no master is active, the
 request stays queued until one is, even if you interrupt mw cancel. The exit
-code is 1 if a task had already finished.
+code is 1 if a task had already finished. If a task was resumed, its ID cancels
+the task that continues it.
 
 A task on a disconnected worker is cancelled when the worker returns, exceeds
 the task's tolerance, or is declared dead with "mw workers dead".
@@ -95,7 +96,7 @@ func request(c *cli.Context, client ops.Queue, action ops.Action, targets ops.Ta
 			console.Notef("%s", cmdline.ErrorText(err))
 			code = max(code, 1)
 		case errors.Is(err, submit.ErrFinal):
-			console.Notef("%s has already finished%s", id, workflowFailure(c.Context, client, action, id))
+			console.Notef("%s has already finished%s%s", id, workflowFailure(c.Context, client, action, id), unfinishedRerun(c.Context, client, id))
 			code = max(code, 1)
 		case len(targets.IDs) > 1 && c.Context.Err() == nil:
 			code = max(code, noteFailure(err))
@@ -134,6 +135,18 @@ func hintSlowCancel(ctx context.Context, client ops.Queue, ids []task.ID) {
 			}
 		}
 	}
+}
+
+// unfinishedRerun names the unfinished retry of a finished task, array or workflow, after a semicolon, or returns "".
+func unfinishedRerun(ctx context.Context, client ops.Queue, id task.ID) string {
+	o, err := client.Outcome(ctx, id)
+	if err != nil || o.Decider == id {
+		return ""
+	}
+	if _, err := client.Result(ctx, ops.Ref{ID: o.Decider}); !errors.Is(err, submit.ErrNotEnded) {
+		return ""
+	}
+	return fmt.Sprintf("; it runs again as %s, which is unchanged", o.Decider)
 }
 
 // workflowFailure returns the reason why a workflow has failed instead of being cancelled, after a colon, or "".

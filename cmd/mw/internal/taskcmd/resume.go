@@ -2,8 +2,10 @@ package taskcmd
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -12,7 +14,9 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/submitcmd"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/policy/rerun"
+	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -70,6 +74,9 @@ func resume(c *cli.Context) (err error) {
 			return err
 		}
 	}
+	for _, id := range ids {
+		noteLaterEffects(c.Context, client, id, how.From)
+	}
 	var plan []rerun.Decision
 	var failed error
 	err = client.ResumeMany(c.Context, ids, how, func(r ops.Rerun, err error) {
@@ -101,6 +108,33 @@ func resume(c *cli.Context) (err error) {
 		return cmdline.WithHint(err, "it is safe to repeat the command")
 	}
 	return err
+}
+
+// noteLaterEffects warns if a durable function has continued after a failed step that --from runs again.
+// The resume itself reports any error.
+func noteLaterEffects(ctx context.Context, client ops.Queue, id task.ID, from []string) {
+	if len(from) == 0 {
+		return
+	}
+	l, _ := client.Journal(ctx, id)
+	keys, _ := durable.FindFailures(l.Entries, from)
+	for _, key := range keys {
+		var later []string
+		at := slices.IndexFunc(l.Entries, func(e journal.Entry) bool { return e.Key == key })
+		for _, e := range l.Entries[at+1:] {
+			if e.Done && !e.Cancelled && (e.Kind == journal.Step || e.IsAnnounced()) {
+				later = append(later, e.Label())
+			}
+		}
+		const maxListed = 5
+		if len(later) > maxListed {
+			later = append(later[:maxListed], "more")
+		}
+		if len(later) > 0 {
+			console.Notef("warning: %s continued after the failure of %s, with %s; a resume does not undo a compensation",
+				id, key.Label(), strings.Join(later, ", "))
+		}
+	}
 }
 
 // readCorrection reads --file with the parameters of the workflow's newest run.

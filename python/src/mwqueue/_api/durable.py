@@ -133,6 +133,7 @@ def continue_as_new(*args: Any, **kwargs: Any) -> NoReturn:
     """Restart the running function with these arguments and an empty journal. The task needs `durable=True`.
 
     The task keeps its ID, its keys and its unread messages. This function raises `Suspended`.
+    A later step, wait, submit or send, such as a cleanup in a `finally` block, fails the task.
     """
     run(_declared_journal("continue_as_new"), calls.continue_with, _next_payload(args, kwargs))
 

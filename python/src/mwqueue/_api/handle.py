@@ -212,6 +212,7 @@ class Handle(Generic[R]):
     def cancel(self, *, unless_started: bool = False) -> bool:
         """Cancel the task, even if it is running. Returns False if it has already finished.
 
+        If the task was resumed, this method cancels the task that continues it.
         With `unless_started`, a task that a worker has received is not affected, and the result is False.
         """
         if journal := self._recording():
@@ -219,8 +220,15 @@ class Handle(Generic[R]):
             return bool(self._control(journal, name, lambda: self.cancel(unless_started=unless_started)))
         if unless_started:
             return self._outcome is None and self._backend.cancel_unstarted(self._ref)
-        with lend_slot():  # The cleanup of a durable function needs a slot.
-            return self._outcome is None and self._backend.cancel(self._ref)
+        if self._outcome is not None and self._outcome.get("state") == "done":  # Other tasks can be resumed.
+            return False
+        try:
+            with lend_slot():  # The cleanup of a durable function needs a slot.
+                return self._backend.cancel(self._ref)
+        except NotFound:
+            if self._outcome is None:
+                raise
+            return False
 
     def _control(self, journal: DeclaredJournal, name: str, method: Callable[[], object]) -> Any:
         """Make a request as a step, and return the JSON form of its result."""

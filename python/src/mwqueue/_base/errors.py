@@ -103,7 +103,7 @@ class Suspended(BaseException):
 
 
 class Cancelled(Exception):
-    """A wait of a durable function raises this if the task is cancelled meanwhile. The function can then clean up."""
+    """A step or wait of a durable function raises this if the task is cancelled. The function can then clean up."""
 
 
 class ReceiveTimeout(TimeoutError):

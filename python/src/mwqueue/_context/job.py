@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import inspect
 import json
+import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -123,7 +124,13 @@ running_job: ContextVar[Job | None] = ContextVar("mwqueue.job", default=None)
 def current_job() -> Job:
     """Return the job that the calling task function is running."""
     if (job := running_job.get()) is None:
-        raise RuntimeError("no task is running: submit the function instead of calling it, or use mwqueue.inline()")
+        problem = "no task is running: submit the function instead of calling it, or use mwqueue.inline()"
+        if threading.current_thread() is not threading.main_thread():
+            problem += (
+                "; if a task has started this thread, pass it the task's context, "
+                "as in pool.submit(contextvars.copy_context().run, function)"
+            )
+        raise RuntimeError(problem)
     return job
 
 

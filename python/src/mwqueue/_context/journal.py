@@ -89,7 +89,7 @@ class Journal:
         self.is_closed = False
         """Set when the function has ended, so that its remaining threads and tasks start no further calls."""
         self.is_cancelled = False
-        """Set when a wait has raised `Cancelled`."""
+        """Set when a call has raised `Cancelled`."""
         self.warnings = AttemptWarnings()
         self.report: Document | None = None
         """Set if the attempt is suspended or stale. It overrides whatever the function returns or raises."""

@@ -67,7 +67,8 @@ async def _perform(driver: Driver, key: Key, action: Action, policy: RetryPolicy
     await _store_cancellations(driver)
     reply: Document = {}
     # A submit or a send gets its entry before its effect, so that a replay after a crash can match it.
-    if failures or key.kind != "step" or journal.confirmed_failures < journal.stored_failures:
+    has_new_failures = journal.confirmed_failures < journal.stored_failures
+    if failures or key.kind != "step" or has_new_failures or journal.cancellation():
         reply = await _begin(driver, key)
     while not is_settled(reply):
         await _back_off(driver, reply)
@@ -90,7 +91,7 @@ async def _begin(driver: Driver, key: Key) -> Document:
     journal = driver.journal
     journal.check_live()
     stored = journal.stored_failures
-    reply = await driver.reply(journal.request(key, {"begin": True}))
+    reply = await driver.reply(journal.request(key, {"begin": True} | journal.cancellation()))
     journal.confirmed_failures = max(journal.confirmed_failures, stored)
     return reply
 
@@ -171,6 +172,9 @@ async def _store_cancellations(driver: Driver) -> None:
 async def wait(driver: Driver, kind: str, name: str, fields: Document) -> Document:
     """Replay a sleep, receive or select, or perform it."""
     key = driver.journal.next_key(kind, name)
+    if kind == "sleep":
+        async with cancellable(driver, key):
+            return await replay(driver, key) or await poll(driver, key, fields)
     try:
         return await replay(driver, key) or await poll(driver, key, fields)
     except asyncio.CancelledError:
@@ -213,8 +217,11 @@ async def _reject(driver: Driver, message: Key, marker: Key, error: ResultError)
 async def poll(driver: Driver, key: Key, fields: Document) -> Document:
     """Ask whether a wait is over. If it is not, suspend the task."""
     journal = driver.journal
+    await driver.sleep(0)  # The calls that the function has just cancelled end first.
     journal.check_live()
     driver.check_wait()
+    if key.kind != "continue":
+        fields = fields | journal.cancellation()
     with journal.waiting(key):
         await _store_cancellations(driver)
         async with driver.turn():

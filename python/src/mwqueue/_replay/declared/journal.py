@@ -18,6 +18,7 @@ from ..undeclared import stored_error
 from .matching import Matcher, Mismatch
 
 _CALLS = {"result": "a task's result", "continue": "continue_as_new"}
+_NEXT_RUN = str(Key("continue", "run", 1))
 
 
 class DeclaredJournal(Journal):
@@ -39,8 +40,9 @@ class DeclaredJournal(Journal):
         self.unstored_cancellations: dict[Key, float] = {}
         """The seconds after which the function has cancelled calls, by the keys of their entries."""
         self.abandoned_wait = ""
-        """A sleep, receive or select that the function has cancelled."""
+        """A receive or select that the function has cancelled."""
         self.stored_failures = self.confirmed_failures = 0
+        self._is_cancelling = False  # The task was cancelled before this attempt.
         self.is_legacy = False
         """Whether the journal began without the declaration, so that its children and sends have no entries."""
         self.thread = threading.get_ident()
@@ -63,7 +65,22 @@ class DeclaredJournal(Journal):
             self.suspend({"kind": "continue", "awaits": reply["awaits"]})
             self.raise_if_ended()
         self._origin, self.is_legacy = reply["origin"], bool(reply.get("legacy"))
+        self._is_cancelling = bool(reply.get("cancelling"))
         self._matcher = Matcher(self.entries)
+
+    def check_call(self, kind: str, name: str) -> None:
+        super().check_call(kind, name)
+        with self._lock:
+            if self.report and self.report.get("awaits") == _NEXT_RUN and _recording.get() is self:
+                self.report = None  # No replay would make up for the call.
+                raise self.refuse(
+                    f"{kind}({name!r}) has not run, because it follows continue_as_new; call continue_as_new "
+                    'outside the try or with block; "mw resume" starts the next run without the call'
+                )
+
+    def cancellation(self) -> Document:
+        """Return the fields with which a call receives the task's cancellation, if the function has yet to see it."""
+        return {"cancel": True} if self._is_cancelling and not self.is_cancelled else {}
 
     def match(self, kind: str, subject: str, identity: str, has_key: bool = False) -> Key:
         """Validate a step, submit or send, and return the key of its entry. See `Matcher`."""
