@@ -38,7 +38,7 @@ func (e *commandEnd) blame(shutdown error) {
 	}
 }
 
-const suspectedSignalWarning = "the command exited with 0 soon after a stop signal to its worker's processes; " +
+const suspectedSignalWarning = "the command exited with 0 soon after a stop signal to its parent process, mw guard; " +
 	"if the command received that signal too, its work may be incomplete"
 
 // warnIfSignalSuspected adds a warning to a success that may be the result of a signal from outside mw.

@@ -26,7 +26,7 @@ type stopState struct {
 	hadHandler bool      // the first process had its own handler for SIGTERM
 	groupGone  bool      // the process group is empty, so its ID may be reused
 
-	suspectedAt time.Time // when a signal may have reached the command; see End.SignalSuspected
+	suspectedAt time.Time // when the guard was last signaled during the command; see End.SignalSuspected
 
 	filters *proctree.FilterWait // set before the command lingers, if it has left processes
 }

@@ -172,22 +172,17 @@ func TestStopDuringHoldKeepsTheOutcome(t *testing.T) {
 	}
 }
 
-func TestLongSignalThatMissesTheGuardIsSuspected(t *testing.T) {
+func TestLongDrainDoesNotSuspectACommandWithATrap(t *testing.T) {
 	t.Parallel()
 	l := newTestLauncher(t)
-	handling, pid, _ := startProgram(t, l, "exec sh prog")
-	plain, plainPID, _ := startProgram(t, l, "sh prog; true")
+	cmd, pid, _ := startProgram(t, l, "trap 'exit 1' TERM; sh prog; true")
 	l.ExpectShutdown()
 	if _, cause := mustStart(t, l, script(t, "true")).Wait(t.Context(), time.Minute); cause != nil { // The guard has read the announcement.
 		t.Fatal(cause)
 	}
-	_ = syscall.Kill(pid, syscall.SIGTERM)
-	_ = syscall.Kill(plainPID, syscall.SIGTERM)
-	if e, cause := handling.Wait(t.Context(), time.Minute); cause != nil || e.Code != 0 || !e.SignalSuspected {
-		t.Errorf("with a handler: end %+v, cause %v, want a suspected success", e, cause)
-	}
-	if e, cause := plain.Wait(t.Context(), time.Minute); cause != nil || e.Code != 0 || e.SignalSuspected {
-		t.Errorf("without a handler: end %+v, cause %v, want a success", e, cause)
+	_ = syscall.Kill(pid, syscall.SIGTERM) // The shell receives no signal, and continues to its end.
+	if e, cause := cmd.Wait(t.Context(), time.Minute); cause != nil || e.Code != 0 || e.SignalSuspected {
+		t.Errorf("end %+v, cause %v, want a plain success", e, cause)
 	}
 }
 

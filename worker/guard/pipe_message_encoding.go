@@ -75,8 +75,8 @@ type End struct {
 	// does not include their children.
 	Leftovers int
 
-	// SignalSuspected is true if the command exited soon after a signal that may have reached it too, although the
-	// guard has detected no shutdown. An exit code of 0 may then come from the command's signal handler.
+	// SignalSuspected is true if the command exited soon after the guard itself received a stop signal. The command
+	// may have received that signal too, so an exit code of 0 may come from its signal handler.
 	SignalSuspected bool
 
 	// Usage is zero if the command was not measured.

@@ -108,17 +108,6 @@ func (g *guard) checkShutdownLocked() {
 	}
 }
 
-// suspectHandlersLocked marks the commands that handle SIGTERM when the owner begins to stop. The owner's signal may
-// reach them but miss the guard, and only the death of a command without a handler would reveal that.
-func (g *guard) suspectHandlersLocked() {
-	for _, c := range g.children {
-		isRunning := g.pids[c.pid] == c
-		if c.hadHandler || isRunning && proctree.HadHandler(c.pid, syscall.SIGTERM) {
-			c.suspectedAt = time.Now()
-		}
-	}
-}
-
 // isUnconfirmed reports whether a shutdown may have begun whose signal has not reached the owner yet.
 func (s *shutdownState) isUnconfirmed() bool {
 	return !s.confirmed && (time.Since(s.announced) < shutdownWindow || time.Since(s.signaled) < confirmationWindow)

@@ -254,7 +254,6 @@ func (g *guard) signal(id uint64, sig syscall.Signal) {
 	switch {
 	case id == ownerNumber:
 		g.shutdown.confirmed = true
-		g.suspectHandlersLocked()
 		g.checkShutdownLocked()
 	case c == nil || c.reaped: // already exited
 	case c.overdue && sig == syscall.SIGTERM: // already in its grace period

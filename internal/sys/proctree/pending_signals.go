@@ -43,7 +43,7 @@ func onMainThread() bool {
 	return process == thread
 }
 
-// HadHandler reports whether a child that has not been reaped, even if it has exited, had chosen to handle a signal.
+// HadHandler reports whether a child that has exited, but has not been reaped, had chosen to handle a signal.
 // A runtime that handles all signals, as Go and Java do, does not count.
 func HadHandler(pid int, sig syscall.Signal) bool {
 	status, _ := os.ReadFile(procPath(pid, "status"))
