@@ -55,7 +55,7 @@ func TestTaskReceivesDependencyResults(t *testing.T) {
 	}
 	cleanup := p.submit(`{"shell":"ls $MW_AFTER","finally":true,"after":[{"task":"task-0000000257","if":"any"}]}`)
 	p.assign(inst, cleanup, "")
-	if a, status := p.attempt(cleanup, 1); status != task.StatusDone || !strings.Contains(a.Warning, "without the result of task 257") {
+	if a, status := p.attempt(cleanup, 1); status != task.StatusDone || !strings.HasSuffix(a.Warning, "task 257, because that result was missing") {
 		t.Errorf("the finally step is %s with the warning %q", status, a.Warning)
 	}
 	for missing, why := range map[string]string{"task-0000000000": "no successful retry", "task-0000000257": "it had 4000 bytes", "task-0000000258": "has left the history"} {

@@ -48,9 +48,17 @@ func (d Reader) CanOmit(ctx context.Context, spec *task.Spec, a task.After, err 
 	return IsPermanent(err) || IsDelayed(err) && d.OnlyOrders(ctx, spec, a)
 }
 
-// OmissionWarning returns the warning of a finally step that runs without a dependency's result.
+// OmissionWarning returns the warning of a finally step that runs without a dependency's result. It does not quote the
+// cause, which can contain the blob store's location and advice that does not apply to such a step.
 func OmissionWarning(dependency task.ID, cause error) string {
-	return fmt.Sprintf("the step ran without the result of task %s: %.200v", dependency.Short(), cause)
+	reason := "too large"
+	switch {
+	case IsPermanent(cause):
+		reason = "missing"
+	case IsDelayed(cause):
+		reason = "temporarily unavailable"
+	}
+	return fmt.Sprintf("the step ran without the result of task %s, because that result was %s", dependency.Short(), reason)
 }
 
 // IsDelayed reports whether an input has failed to load only because the blob store cannot provide it yet.
