@@ -143,10 +143,8 @@ func (e elementSelection) status(c *cli.Context) error {
 	if total := ops.Count(e.Ranges); total > len(l.Elements) {
 		console.Notef("%d of %d elements are shown", len(l.Elements), total)
 	}
-	for _, r := range l.Elements {
-		if r.Record != nil && r.Record.Warning != "" && cmdline.IsTableOutput(c) {
-			console.Notef("warning: %s: %s", r.ID, console.Abbreviate(r.Record.Warning, maxWarningText))
-		}
+	if cmdline.IsTableOutput(c) {
+		noteElementWarnings(l.Elements)
 	}
 	return cmdline.Listing[ops.Element]{
 		Rows:   l.Elements,
@@ -170,4 +168,23 @@ func (e elementSelection) status(c *cli.Context) error {
 		ID:       func(r ops.Element) string { return r.ID },
 		Truncate: true,
 	}.Print(c)
+}
+
+// maxElementWarnings limits the warnings that precede a table of elements, because all elements can have the same one.
+const maxElementWarnings = 3
+
+// noteElementWarnings prints the warnings of the first few elements that have one, and counts the others.
+func noteElementWarnings(elements []ops.Element) {
+	warned := 0
+	for _, e := range elements {
+		if e.Record == nil || e.Record.Warning == "" {
+			continue
+		}
+		if warned++; warned <= maxElementWarnings {
+			console.Notef("warning: %s: %s", e.ID, console.Abbreviate(e.Record.Warning, maxWarningText))
+		}
+	}
+	if warned > maxElementWarnings {
+		console.Notef("%d of the listed elements have warnings; -o json prints all of them", warned)
+	}
 }
