@@ -183,8 +183,9 @@ func (s *Submission) addWarnings() {
 	}
 	gpus := s.Job.Options["gpus"]
 	total, _ := strconv.Atoi(gpus[strings.LastIndexByte(gpus, ':')+1:])
-	if nodes := max(s.Spec.Nodes, 1); total%nodes != 0 {
-		warn("--gpus=%d is rounded up to %d, because each node gets the same number of GPUs", total, (total/nodes+1)*nodes)
+	nodes, perNode := max(s.Spec.Nodes, 1), int(s.Spec.Needs[task.GPUs])
+	if total%nodes != 0 && perNode == total/nodes+1 { // Another option can override --gpus.
+		warn("--gpus=%d is rounded up to %d, because each node gets the same number of GPUs", total, perNode*nodes)
 	}
 	if names := s.script.UnsetVariables(s.Job, s.Spec); len(names) > 0 {
 		warn("%s uses scheduler variables that will not be set: %.400s", s.script.Name, strings.Join(names, ", "))
