@@ -24,8 +24,16 @@ func TestElementsAreCommands(t *testing.T) {
 	}
 	seq, _ := id.Seq()
 	unit := task.ID(array.Unit{Task: seq, Range: array.Range{First: 0, Last: 2}}.Name())
-	p.assign(inst, unit, "")
-	p.awaitGone(task.AssignmentPath(inst, unit))
+	// On a slow machine, the worker hands back unstarted elements after array.KeepFor. Assign them again, as a master does.
+	for range 3 {
+		first := bytes.IndexByte(p.letters(id, 3), '.')
+		if first < 0 {
+			break
+		}
+		rest := task.ID(array.Unit{Task: seq, Range: array.Range{First: first, Last: 2}}.Name())
+		p.assign(inst, rest, "")
+		p.awaitGone(task.AssignmentPath(inst, rest))
+	}
 	if got := string(p.letters(id, 3)); got != "ddf" {
 		t.Errorf("reported %s", got)
 	}

@@ -111,7 +111,11 @@ func TestRealFullDiskAffectsOnlyItsMember(t *testing.T) {
 			err := write(full)
 			return err != nil && strings.Contains(err.Error(), strconv.Itoa(int(wire.OperationTimeout)))
 		})
-		eventually(t, "another member leads", func() bool { return e.Leader() != full })
+		eventually(t, "another member leads", func() bool {
+			fillFile(t, filler) // A snapshot can free space, and the leader then has no reason to step down.
+			_ = write(full)
+			return e.Leader() != full
+		})
 		for s := range at {
 			if s != full {
 				eventually(t, "others are served", func() bool { return write(s) == nil })
