@@ -119,7 +119,7 @@ func (u Units) restart(ctx context.Context, process string) error {
 }
 
 // awaitRetries reports whether systemd's further tries start a unit, whose properties the function returns. It waits
-// for the outcome of the try that is under way after [retryTimeout], because a slow start is not a failure.
+// for the outcome of the current attempt after [retryTimeout], because a slow start is not a failure.
 func awaitRetries(ctx context.Context, property func(name string) string) (hasStarted bool, err error) {
 	var lastPID string
 	for deadline := time.Now().Add(retryTimeout); ; {

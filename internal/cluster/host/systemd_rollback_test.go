@@ -28,7 +28,7 @@ esac
 [ $1 != restart ] || echo $2 >>"$HOST_DIR/started"
 `
 
-// fakeJournalctl prints the entries of the earlier process, of a failed start, and of a start that is under way.
+// fakeJournalctl prints the entries of the earlier process, of a failed start, and of a start in progress.
 const fakeJournalctl = `#!/bin/sh
 printf '{"_PID":"%s","MESSAGE":"%s"}\n' 0 'mw: stopping' 7 'mw: a note' 7 'mw: invalid value' 7 'mw: hint: none' 1 Failed. 8 'mw: a note'
 `
