@@ -253,7 +253,6 @@ func TestReadOnlyHistory(t *testing.T) {
 	q.children(task.HistoryPath, 0)
 }
 
-// The master deletes its own blocks without reading them, unless they hold keys or have changed.
 // A full history records the early release of a key that a user has chosen, and later masters keep that record.
 func TestEarlyReleaseOfAKeyIsRecorded(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
@@ -270,17 +269,18 @@ func TestEarlyReleaseOfAKeyIsRecorded(t *testing.T) {
 			q.must(err)
 			return earlykey.Parse(data)
 		}
-		const derived = `"key":"886313e1-3b8a-5372-9b90-0c9aee199e5d"`
+		const derived = `"key":"886313e1-3b8a-5372-9b90-0c9aee199e5d`
 		harmless := []string{
 			`"key":"` + task.MakeKey() + `"`, `"key":"api-886313e1-3b8a-4372-9b90-0c9aee199e5d/1"`, `"key":"py-0123456789abcdef01234567"`,
-			`"key":"sync","unique":true`, `"key":"invoice","key_for":1`, derived + `,"parent":"task-0000000000"`,
+			`"key":"sync","unique":true`, `"key":"invoice","key_for":1`, derived + `","parent":"task-0000000000"`,
+			derived + `/0","parent":"task-0000000000"`,
 		}
 		if got := archive(harmless...); got.Task != "" {
 			q.t.Errorf("the release of %s is recorded, although nobody relies on its key", got.Task)
 		}
 		got := archive(`"key":"invoice-17"`)
-		if text := got.Warning(time.Now()); !strings.Contains(text, "task-0000000006 only") {
-			q.t.Errorf("the warning is %q, want one about task 6", text)
+		if text := got.Warning(time.Now()); !strings.Contains(text, "task-0000000007 only") {
+			q.t.Errorf("the warning is %q, want one about task 7", text)
 		}
 		if later := archive(`"name":"plain"`); !later.At.Equal(got.At) {
 			q.t.Errorf("the next master has changed the record from %v to %v", got, later)
@@ -291,6 +291,7 @@ func TestEarlyReleaseOfAKeyIsRecorded(t *testing.T) {
 	})
 }
 
+// The master deletes its own blocks without reading them, unless they hold keys or have changed.
 func TestTrimmingOfBlocksFromTheSameTerm(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		ctx := q.t.Context()

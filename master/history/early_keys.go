@@ -32,10 +32,10 @@ func hasPlainKey(spec task.Spec) bool {
 		return false
 	}
 	key := caller.UnscopedKey(spec.Key)
-	if id, err := uuid.Parse(key); err == nil && id.Version() == 5 && spec.Parent != "" { // derived from the parent
-		return false
-	}
 	request, _, _ := strings.Cut(key, "/") // The tasks of a batch extend the key of their request.
+	if id, err := uuid.Parse(request); err == nil && id.Version() == 5 && spec.Parent != "" {
+		return false // The key is derived from the parent.
+	}
 	return key != "" && (request == "" || task.HasKeyNode(request)) && !clientKey().MatchString(request)
 }
 
