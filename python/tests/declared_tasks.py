@@ -486,3 +486,14 @@ def return_undeclared():
 @mw.task
 def read_undeclared():
     return return_undeclared.submit().result()
+
+
+class _Lazy:
+    @property
+    def __class__(self):
+        raise AssertionError("the lazy object was evaluated")
+
+
+@mw.task
+def pass_unusual_arguments():
+    return mw.step("count", lambda *args: len(args), _Lazy(), 10**5000)

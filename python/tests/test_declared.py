@@ -9,6 +9,8 @@ from support import PATIENCE, eventually, run
 
 import mwqueue as mw
 from mwqueue._base.http import Interrupted
+from mwqueue._context.journal import Journal
+from mwqueue._replay.declared.matching import step_digest
 from mwqueue._running.attempt import Attempt
 from mwqueue.testing import find_mw, skip_sleep
 
@@ -355,6 +357,18 @@ def test_a_step_that_may_have_another_items_result_is_a_warning(task):
         handle.result(PATIENCE)
         warning = handle.status().details["last"].get("warning", "")
         assert expected[case] in warning and bool(warning) == bool(expected[case]), case
+
+
+def test_a_step_digest_has_the_names_of_secrets_instead_of_their_values():
+    def digest(argument, **secrets):
+        return step_digest(Journal({"attempt": 1, "secrets": secrets}, None), (argument,), {})
+
+    assert digest("Bearer old-token", A="old-token") == digest("Bearer new-token", A="new-token")
+    assert digest("old-token", A="old-token", B="new-token") != digest("new-token", A="old-token", B="new-token")
+
+
+def test_a_step_accepts_lazy_objects_and_huge_integers(mw_inline):
+    assert tasks.pass_unusual_arguments.submit().result() == 2
 
 
 @on_workers

@@ -5,6 +5,7 @@ import datetime
 import itertools
 import os
 import sys
+import warnings
 from typing import Annotated, Any
 
 import numpy
@@ -228,7 +229,7 @@ def hero_with_team() -> Hero:
     return Hero(born=datetime.date.min, team=Team())
 
 
-def test_sqlmodel_objects(mw_inline):
+def test_sqlmodel_objects(mw_inline, monkeypatch):
     engine, echo = sqlmodel.create_engine("sqlite://"), echo_as(Hero)
     sqlmodel.SQLModel.metadata.create_all(engine)
     with sqlmodel.Session(engine) as session:
@@ -241,8 +242,12 @@ def test_sqlmodel_objects(mw_inline):
         echo.submit(hero)
     with pytest.raises(TypeError, match="relationship 'team'"):
         echo.submit(Hero(born=datetime.date.min, team=Team()))
-    with pytest.warns(RuntimeWarning, match="without its relationship 'team'"):
+    recorded = []
+    monkeypatch.setattr("mwqueue._base.warnings.AttemptWarnings.add", lambda _, topic, text: recorded.append(text))
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", RuntimeWarning)
         assert hero_with_team.submit().result().team is None
+    assert "without its relationship 'team'" in recorded[0]
 
 
 def test_lazy_strings_become_text(mw_inline, exact_calls):

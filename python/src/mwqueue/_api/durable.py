@@ -37,7 +37,7 @@ def step(name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwar
     annotation. With `durable=True`, the step's final exception is stored and decoded too; see `retrying`.
     """
     hint, journal = _checked_hint(function), _journal()
-    call, identity = functools.partial(function, *args, **kwargs), step_digest(args, kwargs)
+    call, identity = functools.partial(function, *args, **kwargs), step_digest(journal, args, kwargs)
 
     def action() -> str:
         return encode_step(journal, name, call_plain(name, call), hint)
@@ -53,7 +53,7 @@ def step(name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwar
 async def astep(name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T:
     """Like `step`, for an `async def` function. Steps can run concurrently."""
     hint, journal = _checked_hint(function), _journal()
-    call, identity = functools.partial(function, *args, **kwargs), step_digest(args, kwargs)
+    call, identity = functools.partial(function, *args, **kwargs), step_digest(journal, args, kwargs)
 
     async def action() -> str:
         return encode_step(journal, name, await call_async(call), hint)

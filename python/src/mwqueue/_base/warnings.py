@@ -27,10 +27,15 @@ class AttemptWarnings:
 attempt_warnings: ContextVar[AttemptWarnings | None] = ContextVar("mwqueue.warnings", default=None)
 
 
+def record(topic: object, message: str) -> None:
+    """Add a warning to the running attempt, if there is one. Unlike `warn`, it cannot raise an exception."""
+    if running := attempt_warnings.get():
+        running.add(topic, message)
+
+
 def warn(message: str) -> None:
     """Issue a `RuntimeWarning` for the first caller outside this package. A running attempt records it too."""
-    if running := attempt_warnings.get():
-        running.add(sys._getframe(1).f_code, message)  # Each calling function is one topic.
+    record(sys._getframe(1).f_code, message)  # Each calling function is one topic.
     frame, level = sys._getframe(), 1
     while frame.f_back and frame.f_globals.get("__name__", "").startswith("mwqueue."):
         frame, level = frame.f_back, level + 1

@@ -176,6 +176,13 @@ class Journal:
         """Replace the values of the job's secrets."""
         return Output(self._job.get("secrets", {}).values()).sanitize(text)
 
+    def name_secrets(self, text: str) -> str:
+        """Replace the values of the job's secrets with their names."""
+        for name, value in sorted(self._job.get("secrets", {}).items()):
+            if value:
+                text = text.replace(value, f"<secret {name}>")
+        return text
+
     def load(self) -> Future[Document] | None:
         """Return the pending request for the stored entries, or None if the journal is loaded or new."""
         with self._lock:

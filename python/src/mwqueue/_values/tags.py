@@ -21,7 +21,7 @@ from typing import Any
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
-from .._base.warnings import warn
+from .._base.warnings import record, warn
 from .classes import (
     Classes,
     Codec,
@@ -209,7 +209,9 @@ class Tagger:
                 raise TypeError(
                     f"{name} would lose its relationship {related[0]!r}; pass its ID, or a model without a table"
                 )
-            warn(f"a {name} is stored without its relationship {related[0]!r}; use a model without a table")
+            # The reader may not need the relationship, so a filter that makes warnings errors must not fail the task.
+            text = f"a {name} is stored without its relationship {related[0]!r}; use a model without a table"
+            record("relationship", text)
         self.objects.append(value)
         plain, tag = self.split(state)
         return plain, ["class", name, tag, *(self.split(rest) if rest else ())]

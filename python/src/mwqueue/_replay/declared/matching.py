@@ -21,7 +21,6 @@ _ARGS, _KEY = " args=", " key="
 _DIGEST_LENGTH = 12
 _MAX_SUBJECT = 200 - len(_ARGS) - 2 * _DIGEST_LENGTH
 _BY_ARGUMENTS, _BY_ORDER = "arguments", "order"
-_Simple = str | int | Decimal | UUID | PurePath
 
 _rule = ContextVar("mwqueue.match", default="")
 
@@ -66,17 +65,28 @@ def call_digest(arguments: object, own_id: str) -> str:
     return digest(text) + digest(text.replace(own_id, "self"))
 
 
-def step_digest(args: tuple[object, ...], kwargs: Mapping[str, object]) -> str:
+def step_digest(journal: Journal, args: tuple[object, ...], kwargs: Mapping[str, object]) -> str:
     """Return a digest of a step's simple arguments. Other arguments, such as connections, have no stable form."""
     named = [*enumerate(args), *sorted(kwargs.items())]
-    simple = [(name, value) for name, value in named if isinstance(value, _Simple)]
+    simple = [(name, _stable_form(journal, value)) for name, value in named if _is_simple(value)]
     return digest(ascii(simple)) if simple else ""
+
+
+def _is_simple(value: object) -> bool:
+    return issubclass(type(value), str | int | Decimal | UUID | PurePath)  # isinstance would evaluate a lazy object.
+
+
+def _stable_form(journal: Journal, value: object) -> object:
+    """Return what identifies a simple argument. The digest must neither reveal a secret nor change with its value."""
+    if isinstance(value, str):
+        return journal.name_secrets(str.__str__(value))
+    return ("int", hex(value)) if isinstance(value, int) else value  # Python limits the length of decimal numbers.
 
 
 def is_identified(function: object, args: tuple[object, ...], kwargs: Mapping[str, object]) -> bool:
     """Report whether `step_digest` covers a whole call. A closure or a bound method can hide a loop's item."""
     is_top_level = inspect.isfunction(function) and "<" not in function.__qualname__
-    return is_top_level and all(isinstance(each, _Simple) for each in (*args, *kwargs.values()))
+    return is_top_level and all(map(_is_simple, (*args, *kwargs.values())))
 
 
 def warn_if_in_doubt(journal: Journal, key: Key, identity: str, is_whole: bool) -> None:
