@@ -8,6 +8,7 @@ import (
 	"github.com/mwqueue/mw/internal/autoscale"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/record/backlog"
+	"github.com/mwqueue/mw/internal/record/earlykey"
 	"github.com/mwqueue/mw/internal/record/hookhealth"
 	"github.com/mwqueue/mw/internal/record/lease"
 	"github.com/mwqueue/mw/internal/record/orderkey"
@@ -96,6 +97,7 @@ type Queue struct {
 	pools          []autoscale.Status
 	shortages      []durable.Shortage
 	unread         []durable.Unread
+	earlyKey       earlykey.Release
 	undelivered    []webhooks.Status
 	waiting        []submit.Task // a sample
 	missingSecrets []secretUse

@@ -21,6 +21,7 @@ import (
 	"github.com/mwqueue/mw/internal/autoscale"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/record/backlog"
+	"github.com/mwqueue/mw/internal/record/earlykey"
 	"github.com/mwqueue/mw/internal/record/hookhealth"
 	"github.com/mwqueue/mw/internal/record/lease"
 	"github.com/mwqueue/mw/internal/record/orderkey"
@@ -196,6 +197,9 @@ var problemCases = []problemCase{
 	{"garbage", storeProblem(blobstore.ProblemCollection), "title: detail"},
 	{"pools", func(f *Facts) { f.Queue.pools = []autoscale.Status{{Pool: "gpu"}} }, "pool gpu has died"},
 	{"pools", func(f *Facts) { f.Queue.pools = []autoscale.Status{{Active: true, Error: "no sbatch"}} }, "workers: no sbatch"},
+	{"history", func(f *Facts) {
+		f.Queue.earlyKey = earlykey.Release{Task: "task-0000000007", Ended: f.Now.Add(-time.Minute), At: f.Now}
+	}, "key of task-0000000007 only 1m0s after"},
 	{"webhooks", func(f *Facts) { f.Queue.undelivered = []webhooks.Status{{Error: "status 500"}} }, "not delivered: status 500"},
 	{"journals", func(f *Facts) { f.Queue.shortages = []durable.Shortage{{Task: "task-0000000007", Usage: "900"}} }, "task 7 has 900"},
 	{"messages", func(f *Facts) {

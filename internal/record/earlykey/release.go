@@ -30,12 +30,22 @@ func Parse(data []byte) Release {
 	return f.EarlyKey
 }
 
-// Warning describes a recent release, and returns "" otherwise.
+// Remedy tells how to prevent an early release.
+const Remedy = `submit with --key-for, or raise --history-tasks and --history-bytes of "mw master"`
+
+// Warning returns the result of [Release.Problem] with its remedy.
 func (r Release) Warning(now time.Time) string {
+	if text := r.Problem(now); text != "" {
+		return text + "; " + Remedy
+	}
+	return ""
+}
+
+// Problem describes a recent release, and returns "" otherwise.
+func (r Release) Problem(now time.Time) string {
 	if r.Task == "" || now.Sub(r.At) >= Period {
 		return ""
 	}
 	return fmt.Sprintf("the full history released the idempotency key of %.20s only %v after that task finished, "+
-		`so a repeated submit can run twice; submit with --key-for, or raise --history-tasks and --history-bytes of "mw master"`,
-		r.Task, r.At.Sub(r.Ended).Round(time.Second))
+		"so a repeated submit can run twice", r.Task, r.At.Sub(r.Ended).Round(time.Second))
 }
