@@ -72,14 +72,10 @@ func ApplyScript(spec *task.Spec, use ScriptUse) error {
 }
 
 // ScriptWarning returns a warning if the script of an "array" seems to expect an argument that it does not receive,
-// or if the command line of a fan-out seems to contain literal braces.
+// or if the shell command or shell script of a fan-out seems to contain literal braces.
 // The spec is the input of [ApplyScript].
 func ScriptWarning(spec task.Spec, use ScriptUse) string {
-	isFanOut := use.HasItems || use.HasNumbers
-	if isFanOut && !use.IsScript && shellsyntax.MentionsItem(spec.Shell) && strings.Contains(spec.Shell, "{}") {
-		return "mw replaces {} with the item, although the command reads an item variable: for literal braces, write { }"
-	}
-	if !use.IsScript || !use.HasNumbers {
+	if !use.HasItems && !use.HasNumbers {
 		return ""
 	}
 	text := strings.TrimLeft(spec.Shell, "\ufeff \t\r\n")
@@ -89,7 +85,12 @@ func ScriptWarning(spec task.Spec, use ScriptUse) string {
 	}
 	isShellScript := words[0] == "" || shellIndex(words) >= 0
 	readsVariable := shellsyntax.MentionsItem(text) || strings.Contains(text, "MW_INDEX")
+	isExpanded := isShellScript || !use.IsScript && !strings.HasPrefix(text, "#!")
 	switch {
+	case isExpanded && shellsyntax.MentionsItem(text) && strings.Contains(text, "{}"):
+		return `mw replaces {} with the item, although the command reads an item variable: for literal braces, write { }, or \{\} outside quotes`
+	case !use.IsScript || !use.HasNumbers:
+		return ""
 	case isShellScript && shellsyntax.ReadsArguments(text) && !readsNumber(text):
 		return "the script has no arguments, because it does not use a plain $1: read the element's number from $MW_ITEM"
 	case !isShellScript && (!readsVariable || workflow.MentionsArguments(text)):
@@ -117,10 +118,6 @@ func bindItem(text string, use ScriptUse) (_ string, err error) {
 	usesArgument := use.HasItems && firstArgument().MatchString(text)
 	if usesArgument && strings.Contains(text, "{}") {
 		return "", errors.New(`the script has both $1 and {}, which mw would replace with the item: write "$1" for the item, and \{\} for literal braces`)
-	}
-	if shellsyntax.MentionsItem(text) && strings.Contains(text, "{}") {
-		return "", errors.New(`the script has both an item variable and {}, which mw would replace with the item: ` +
-			`write "$MW_ITEM" for the item, and for literal braces write { }, or \{\} outside quotes`)
 	}
 	usesArgument = usesArgument || use.HasItems && shellsyntax.ReadsArguments(text) || use.HasNumbers && readsNumber(text)
 	text, err = protectText(text, use)

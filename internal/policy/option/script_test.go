@@ -60,13 +60,30 @@ func TestScriptWithArgumentAndBracesIsRejected(t *testing.T) {
 		`find "$1" -exec rm {} +`:   true,
 		`find "$1" -exec rm \{\} +`: false,
 		`echo {}`:                   false,
-		`sql "$MW_ITEM, '{}'"`:      true,
-		`sql "$MW_ITEM, '{ }'"`:     false,
+		`sql "$MW_ITEM, '{}'"`:      false,
 	} {
 		err := ApplyScript(&task.Spec{Shell: text}, ScriptUse{IsScript: true, HasItems: true})
 		if (err != nil) != isRejected {
 			t.Errorf("%s: error = %v, want rejection = %v", text, err, isRejected)
 		}
+	}
+}
+
+func TestScriptWithItemVariableAndBracesRunsWithAWarning(t *testing.T) {
+	for text, warns := range map[string]bool{
+		`echo "$MW_ITEM" {}`:                  true,
+		`sql "$MW_ITEM, '{ }'"`:               false,
+		`echo {}`:                             false,
+		"#!/bin/perl\n$x = {}; $ENV{MW_ITEM}": false,
+	} {
+		for _, isScript := range []bool{false, true} {
+			if got := ScriptWarning(task.Spec{Shell: text}, ScriptUse{IsScript: isScript, HasItems: true}); (got != "") != warns {
+				t.Errorf("%q: warning = %q, want a warning = %v", text, got, warns)
+			}
+		}
+	}
+	if got := runElement(t, `echo "$MW_ITEM" {}`, `"a"`); got != "a a\n<nil>" {
+		t.Errorf("the script printed %q, want the item twice", got)
 	}
 }
 
