@@ -25,6 +25,9 @@ func (j jobRunner) supervise(ctx context.Context, job board.Job, spec task.Spec,
 	case job.Stalled:
 		err = j.alertEarly(ctx, job.Unit.ID(), spec, m, steps)
 	}
+	if err == nil && job.Stop == task.StatusExpired && !spec.ScheduledAt.IsZero() {
+		err = j.markTimedOutSteps(ctx, result.Unfinished)
+	}
 	if err != nil || job.Stop == "" && spec.WorkflowTimeout == 0 {
 		return result, err
 	}

@@ -80,6 +80,12 @@ func (b *Board) orderEnded(u Unit, s task.Status) {
 	}
 }
 
+// keepsOrder reports whether a task may block its key after it has been skipped.
+func (b *Board) keepsOrder(u Unit) bool {
+	e := b.order.tasks[u]
+	return e != nil && e.isScheduledStep && !e.continues
+}
+
 func (e *orderedTask) fail() {
 	e.failed, e.started = true, false
 	if heap.Fix(&e.group.tasks, e.index); e.group.holder == e {
@@ -120,6 +126,9 @@ func (b *Board) failureRead(q Question, a *Answer) {
 		e.hasJournal = a.HasJournal
 		delete(f.unverified, u)
 		f.blockers[u] = false
+		if a.ReleasesOrder {
+			f.release(u)
+		}
 		b.orderChanged(e.group)
 	}
 }

@@ -95,6 +95,9 @@ type Answer struct {
 	Paused     bool        // that znode records the pause of a workflow
 	Begun      bool        // the task is an array, and some elements have run or were cancelled
 
+	// ReleasesOrder is true if an OrderBlock read has found a skipped step whose order key must be released.
+	ReleasesOrder bool
+
 	Awaited     []task.Seq // the tasks whose end wakes a suspended task
 	Compensates bool       // a cancellation makes the task run again, instead of ending it
 	CancelAt    time.Time  // when the compensation of a cancelled task is stopped, on ZooKeeper's clock; zero if none has begun

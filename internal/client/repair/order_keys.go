@@ -127,15 +127,15 @@ func orderPosition(spec *task.Spec) task.ID { return cmp.Or(spec.RetryRoot, spec
 
 // blockerOf returns the task or its newest retry if that run blocks its order key, and otherwise "".
 func (c *Repairer) blockerOf(ctx context.Context, id task.ID) (blocker task.ID, err error) {
-	blocks := false
+	verdict := orderblock.Free
 	err = c.conn.WithSession(ctx, func(s *coordinator.Session) (err error) {
 		checker := orderblock.Checker{Session: s, Retries: c.finder}
 		if blocker, err = checker.Newest(ctx, id); err == nil {
-			blocks, err = checker.Blocks(ctx, blocker)
+			verdict, err = checker.Examine(ctx, blocker)
 		}
 		return err
 	})
-	if !blocks {
+	if verdict != orderblock.Blocking {
 		return "", err
 	}
 	return blocker, err

@@ -9,6 +9,13 @@ const (
 
 	// ReleasedName is the child znode of a failed task that has stopped blocking its order key.
 	ReleasedName = "order-released"
+
+	// SkippedName is the child znode of a scheduled step that was skipped because of a dependency, and that kept its
+	// place in the order. The step blocks its key if the cause is a failure.
+	SkippedName = "order-skipped"
+
+	// TimeoutName is the child znode of a scheduled step that was unfinished when its workflow timed out or expired.
+	TimeoutName = "order-timeout"
 )
 
 // A Wait describes why a task does not have its order key.

@@ -3,13 +3,15 @@
 // A failed task blocks its key. So does a step of a scheduled run that a failure or the run's timeout has kept from
 // succeeding, because the next run would otherwise overtake it. The master holds back the later tasks with the key,
 // and clients let a repair take the blocker's place.
+//
+// A skipped or cancelled step blocks only if it has a mark, which the master writes no later than the step's status.
+// Masters of version 1.2.0 write no marks, and let the later tasks run.
 package orderblock
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/record/orderkey"
@@ -22,37 +24,52 @@ import (
 type Checker struct {
 	Session *coordinator.Session
 	Retries *lookup.Finder
-
-	// Deadline returns the time at which an unfinished workflow times out, or the zero time. It may be nil if the
-	// caller examines only the steps of finished workflows.
-	Deadline func(context.Context, taskstore.Snapshot) (time.Time, error)
 }
 
-// Blocks reports whether a task blocks its order key. After an error, the check may be repeated.
-func (c Checker) Blocks(ctx context.Context, id task.ID) (bool, error) {
+// A Verdict describes the effect of a task on its order key.
+type Verdict uint8
+
+const (
+	// Free means that the task does not block its key.
+	Free Verdict = iota
+	// Blocking means that the later tasks with the key must wait.
+	Blocking
+	// Unneeded means that no failure has caused the skip of a marked step. The master must release the key,
+	// because the records of the cause may be deleted before the step.
+	Unneeded
+)
+
+// Examine returns the effect of a task on its order key. After an error, the check may be repeated.
+func (c Checker) Examine(ctx context.Context, id task.ID) (Verdict, error) {
 	t, err := c.load(ctx, id)
 	if err != nil || t.Place != taskstore.Live || !t.IsFinished() || t.Status == task.StatusDone {
-		return false, err
+		return Free, err
 	}
 	if t.Spec.OrderKey == "" || t.Spec.OrderContinue || t.Spec.AllowFailure {
-		return false, nil
+		return Free, nil
 	}
-	isScheduledStep := t.Spec.StepOf != "" && !t.Spec.ScheduledAt.IsZero()
-	if !t.Status.IsFailure() && !isScheduledStep {
-		return false, nil
+	has := func(mark string) bool {
+		_, exists := t.Children[mark]
+		return exists
 	}
-	if _, isReleased := t.Children[orderkey.ReleasedName]; isReleased {
-		return false, nil
+	switch {
+	case has(orderkey.ReleasedName):
+		return Free, nil
+	case t.Status.IsFailure():
+		return Blocking, nil
+	case has(orderkey.TimeoutName) && t.Last().SkippedFor != id:
+	case has(orderkey.SkippedName):
+		if followsFailure, err := c.followsFailure(ctx, t); err != nil || !followsFailure {
+			return Unneeded, err
+		}
+	default:
+		return Free, nil
 	}
-	if t.Status.IsFailure() {
-		return true, nil
+	// A master of version 1.2.0 does not release such a step when it runs again.
+	if newest, err := c.Newest(ctx, id); err != nil || newest != id {
+		return Free, err
 	}
-	if isPrevented, err := c.wasPrevented(ctx, t); err != nil || !isPrevented {
-		return false, err
-	}
-	// A master of version 1.2.0 does not mark such a step when it runs again.
-	newest, err := c.Newest(ctx, id)
-	return newest == id, err
+	return Blocking, nil
 }
 
 // Newest returns the finished retry that has replaced a task, or else the task itself.
@@ -67,9 +84,9 @@ func (c Checker) Newest(ctx context.Context, id task.ID) (task.ID, error) {
 	return o.Decider, nil
 }
 
-// wasPrevented follows a skipped or cancelled step to the task that has caused its state. It returns false if the
-// step was not needed, or if somebody has cancelled it. An unknown cause counts as a failure.
-func (c Checker) wasPrevented(ctx context.Context, t taskstore.Snapshot) (_ bool, err error) {
+// followsFailure follows a skipped step to the task that has caused the skip, and reports whether that task has
+// failed. A deleted cause counts as a failure, because the master releases the other steps when they are skipped.
+func (c Checker) followsFailure(ctx context.Context, t taskstore.Snapshot) (_ bool, err error) {
 	for t.Status == task.StatusSkipped {
 		cause := t.Last().SkippedFor
 		if cause == "" || task.CompareIDs(cause, t.ID) >= 0 { // The step's condition was false.
@@ -84,28 +101,15 @@ func (c Checker) wasPrevented(ctx context.Context, t taskstore.Snapshot) (_ bool
 		return true, nil
 	case !t.IsFinished(): // The master may write a chain of skips in any order.
 		return false, fmt.Errorf("the skip of %s has not been recorded yet", t.ID)
-	case t.Status == task.StatusCancelled && t.Spec.StepOf != "":
-		return c.hasTimedOut(ctx, t)
 	}
 	return t.Status.IsFailure() && !t.Spec.Tolerates(t.Status), nil
 }
 
-// clockTolerance allows for the error in the master's estimate of the server's clock.
-const clockTolerance = time.Second
-
-// hasTimedOut reports whether the timeout of its workflow has cancelled a step.
-func (c Checker) hasTimedOut(ctx context.Context, step taskstore.Snapshot) (bool, error) {
-	w, err := c.load(ctx, step.Spec.StepOf)
-	if err != nil || w.Place != taskstore.Live || w.IsFinished() || c.Deadline == nil {
-		return w.Status == task.StatusExpired, err
-	}
-	deadline, err := c.Deadline(ctx, w)
-	return !deadline.IsZero() && step.Ended.After(deadline.Add(-clockTolerance)), err
-}
-
-// load returns a task with its last attempt and its release mark. A missing task has the place [taskstore.Gone].
+// load returns a task with its last attempt and its marks. A missing task has the place [taskstore.Gone].
 func (c Checker) load(ctx context.Context, id task.ID) (taskstore.Snapshot, error) {
-	isMark := func(name string) bool { return name == orderkey.ReleasedName }
+	isMark := func(name string) bool {
+		return name == orderkey.ReleasedName || name == orderkey.SkippedName || name == orderkey.TimeoutName
+	}
 	t, err := taskstore.Load(ctx, c.Session, id, taskstore.Parts{Attempts: 1, Children: isMark})
 	if errors.Is(err, taskstore.ErrNoTask) {
 		return taskstore.Snapshot{ID: id, Place: taskstore.Gone}, nil
