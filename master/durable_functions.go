@@ -50,7 +50,7 @@ func (r reader) compensationDeadline(ctx context.Context, id task.ID, spec *task
 	return stat.Ctime.Add(cmp.Or(time.Duration(spec.Grace), journal.DefaultGrace)), stat.Czxid, err
 }
 
-// requireCapability keeps a task that has been suspended away from workers that cannot replay its journal.
+// requireCapability keeps a suspended or compensating task away from workers that cannot replay its journal.
 func requireCapability(spec *task.Spec, capability string) {
 	if !slices.Contains(spec.Requires, capability) {
 		spec.Requires = append(slices.Clip(spec.Requires), capability)

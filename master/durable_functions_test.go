@@ -96,3 +96,19 @@ func TestNextRunAvoidsOlderWorkers(t *testing.T) {
 		q.registered("new", string(task.Registration{Name: "new", Slots: 1, Knows: knows}.Encode())).has(1)
 	})
 }
+
+// An older worker would ignore the cancellation, and run the remaining steps.
+func TestCompensationAvoidsOlderWorkers(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		id := q.submit(1, "true")[0]
+		_, err := q.s.Create(q.t.Context(), journal.CancellingPath(id), nil, coordinator.Persistent)
+		q.must(err)
+		q.leads(q.master(inMemory))
+		older := slices.DeleteFunc(slices.Clone(task.Words()), func(word string) bool { return word == journal.DeclaredCapability })
+		w := q.registered("old", string(task.Registration{Name: "old", Slots: 1, Knows: older}.Encode()))
+		time.Sleep(time.Second)
+		w.has(0)
+		knows := append(older, journal.DeclaredCapability)
+		q.registered("new", string(task.Registration{Name: "new", Slots: 1, Knows: knows}.Encode())).has(1)
+	})
+}
