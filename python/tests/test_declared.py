@@ -365,6 +365,7 @@ def test_a_step_digest_has_the_names_of_secrets_instead_of_their_values():
 
     assert digest("Bearer old-token", A="old-token") == digest("Bearer new-token", A="new-token")
     assert digest("old-token", A="old-token", B="new-token") != digest("new-token", A="old-token", B="new-token")
+    assert digest("u:old@db1", HOST="db1", URL="u:old@db1") == digest("u:new@db1", HOST="db1", URL="u:new@db1")
 
 
 def test_a_step_accepts_lazy_objects_and_huge_integers(mw_inline):

@@ -178,7 +178,9 @@ class Journal:
 
     def name_secrets(self, text: str) -> str:
         """Replace the values of the job's secrets with their names."""
-        for name, value in sorted(self._job.get("secrets", {}).items()):
+        secrets = self._job.get("secrets", {}).items()
+        # One secret can contain another, so the longest comes first.
+        for name, value in sorted(secrets, key=lambda secret: (-len(secret[1]), secret[0])):
             if value:
                 text = text.replace(value, f"<secret {name}>")
         return text
