@@ -100,7 +100,7 @@ def test_argument_in_the_json_form_of_its_annotation_warns(mw_inline):
     for name, value, expected in ("day", "0001-01-01", date.min), ("bases", [{"count": 1}], [Base(1)]):
         with pytest.warns(RuntimeWarning, match=f"{name!r} .* is converted") as caught:
             assert show.submit(**{name: value}).result() == expected
-        assert caught[0].filename == __file__
+        assert next(each.filename for each in caught if "is converted" in str(each.message)) == __file__
     show.submit(date.min, [Base(1)], [1])
 
 

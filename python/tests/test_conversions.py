@@ -47,7 +47,8 @@ def type_name(value):
 def test_json_form_is_converted_to_its_annotation(mw_inline):
     with pytest.warns(RuntimeWarning, match="is converted to") as caught:
         assert next_year.submit("2026-01-02").result() == Amount(2027)
-    assert [each.filename for each in caught] == [__file__] * 2
+    # The garbage collector can add a warning about an object of an earlier test.
+    assert [each.filename for each in caught if "is converted to" in str(each.message)] == [__file__] * 2
 
 
 @pytest.mark.parametrize("amount", [Amount(1), UserDict(value=1)])
