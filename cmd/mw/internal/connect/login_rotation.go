@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -41,12 +42,24 @@ func (w *rotationWatch) updateLogin(ctx context.Context, api *client.Client, use
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	current, err := api.Authority(ctx)
-	stored, _ := ReadLogin(LoginPath())
-	if err != nil || current == "" || stored.URL != used.URL || stored.CA != used.CA {
+	if err == nil && current != "" {
+		replaceCA(LoginPath(), used, current)
+	}
+}
+
+// replaceCA stores the cluster's current CA in a login file, if the file still has the login that was used. It keeps a
+// symbolic link, because root's login on a server links to the file in which "mw cluster" stores each new token.
+func replaceCA(path string, used Login, current string) {
+	path, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return
+	}
+	stored, _ := ReadLogin(path)
+	if stored.URL != used.URL || stored.CA != used.CA {
 		return
 	}
 	if stored.CA = otherCAs(stored.CA) + current; stored.CA != used.CA {
-		_ = stored.Save(LoginPath())
+		_ = stored.Save(path)
 	}
 }
 
