@@ -276,7 +276,7 @@ func TestEarlyReleaseOfAKeyIsRecorded(t *testing.T) {
 			derived + `/0","parent":"task-0000000000"`,
 		}
 		if got := archive(harmless...); got.Task != "" {
-			q.t.Errorf("the release of %s is recorded, although nobody relies on its key", got.Task)
+			q.t.Errorf("got a record of an early release for %s, want none", got.Task)
 		}
 		got := archive(`"key":"invoice-17"`)
 		if text := got.Warning(time.Now()); !strings.Contains(text, "task-0000000007 only") {

@@ -93,7 +93,7 @@ func (f *Function) unreached(kind, subject string) iter.Seq[*Entry] {
 }
 
 // Doubt returns a warning if a replay may have given a step the outcome of another call, and otherwise "". That happens
-// if a loop uses one name for items that have changed. The digest is that of the step's command, or empty for a function.
+// if a loop uses one name for items that have changed. For a command, pass its digest; for a function, pass "".
 // The journal must be loaded.
 func (r *Run) Doubt(step Key, digest string) string {
 	at := func(n int) *Entry { return r.stored[Key{Step, step.Name, n}] }

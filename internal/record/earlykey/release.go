@@ -30,7 +30,7 @@ func Parse(data []byte) Release {
 	return f.EarlyKey
 }
 
-// Remedy tells how to prevent an early release.
+// Remedy is the advice that warnings about an early release include.
 const Remedy = `submit with --key-for, or raise --history-tasks and --history-bytes of "mw master"`
 
 // Warning returns the result of [Release.Problem] with its remedy.
