@@ -1,6 +1,6 @@
 #!/bin/bash
-# test.sh tests each way of installing mw in a fresh Debian 12: the .deb, the .rpm, the archive, the image and
-# "go install". It runs "mw dev" and a task, uninstalls mw, and checks that the data remains. It also starts the
+# test.sh tests each way of installing mw in a fresh Debian 12: the .deb, the .rpm, the archive, the image, the wheel
+# and "go install". It runs "mw dev" and a task, uninstalls mw, and checks that the data remains. It also starts the
 # .deb's units under systemd. It requires root and the Debian packages mmdebstrap, systemd-container and rpm.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -12,10 +12,10 @@ version=${version#mw-}
 work=$(mktemp -d /var/tmp/mw-dist-test.XXXX)
 trap 'stop; rm -rf "$work"' EXIT
 
-debian=${XDG_CACHE_HOME:-$HOME/.cache}/mw-dist/debian-12-$arch.tar
+debian=${XDG_CACHE_HOME:-$HOME/.cache}/mw-dist/debian-12-python-$arch.tar
 if [ ! -f "$debian" ]; then
 	mkdir -p "$(dirname "$debian")"
-	mmdebstrap --format=tar --variant=minbase --include=systemd,systemd-sysv,dbus bookworm "$debian.new" http://deb.debian.org/debian
+	mmdebstrap --format=tar --variant=minbase --include=systemd,systemd-sysv,dbus,python3-venv bookworm "$debian.new" http://deb.debian.org/debian
 	mv "$debian.new" "$debian"
 fi
 
@@ -126,6 +126,26 @@ layer=$(sed 's/.*"Layers":\["\([^"]*\)".*/\1/' "$work/image/manifest.json")
 must "unpacks" tar -C "$root" -xzf "$work/image/$layer"
 mkdir -p "$root"/{dev,proc} # a container engine would create these
 must "mw dev runs the first task" inside "$first_task"
+
+echo "== wheel"
+fresh
+cp "$files"/mwqueue-*linux*_"$(uname -m)".whl "$root/root/"
+cat > "$root/root/sums.py" <<'END'
+import mwqueue as mw
+
+@mw.task
+def add(a: int, b: int) -> int:
+    return a + b
+END
+activate='cd; PATH=$HOME/venv/bin:$PATH'
+must "installs" inside "$activate; python3 -m venv venv; venv/bin/pip install --no-index *.whl"
+must "mw dev runs the first task" inside "$activate; $first_task"
+must "a Python worker runs a function" inside "$activate"'
+	mw dev > log 2>&1 &
+	for _ in $(seq 100); do mw submit true && break; sleep 0.2; done
+	python -m mwqueue worker sums &
+	[ "$(timeout 60 python -c "import sums; print(sums.add.submit(1, 2).result())")" = 3 ]'
+must "uninstalls" inside "$activate; pip uninstall -y mwqueue; test ! -e venv/bin/mw; ls /root/data/*"
 
 echo "== go install"
 fresh
