@@ -1,6 +1,7 @@
 package master
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -53,6 +54,9 @@ func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, store
 	} else if err != nil {
 		return board.JobResult{}, err
 	}
+	if needsList(spec, f.Spec) && !isListOrNull(result) {
+		return fail("a fan-out needs a list, but the function returned a single value; return a list, such as list(result) for the keys of a dict")
+	}
 	items, err := workflow.ItemsFor(spec, result)
 	if err != nil {
 		return fail(err)
@@ -76,6 +80,17 @@ func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, store
 		return fail(err)
 	}
 	return board.JobResult{}, err
+}
+
+// needsList reports whether a fan-out reads a Python function's result. That result is one JSON value, so its
+// lines are not items.
+func needsList(fanOut, source task.Spec) bool {
+	_, isPython := fanOut.Env["MW_PYTHON_FAN_OUT"]
+	return isPython && source.Handler != ""
+}
+
+func isListOrNull(result []byte) bool {
+	return len(result) == 0 || bytes.HasPrefix(result, []byte("[")) || string(result) == "null"
 }
 
 // maxFanOutBytes is the size of the largest result that a task can fan out over.

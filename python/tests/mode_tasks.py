@@ -31,11 +31,6 @@ def invert(n: int) -> float:
 
 
 @mw.task
-def count(item) -> float:
-    return 1
-
-
-@mw.task
 def total(numbers: list[float]) -> float:
     return sum(numbers)
 

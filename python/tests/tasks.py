@@ -253,3 +253,13 @@ def snooze_after_submit():
     if mw.current_job().attempt == 1:
         raise mw.Snooze(0)
     return child.id
+
+
+@mw.task
+def save_user(user, dry_run=False):
+    return user
+
+
+@mw.task
+def submit_next_run(key, successor):
+    return submit_next_run.options(unique=key, successor=successor).submit(key, False).id

@@ -165,6 +165,56 @@ def test_fan_out_items(anywhere):
     assert (run[whole].result(), run[by_name].result()) == (rows, [3])
 
 
+def test_fan_out_warns_if_the_keys_decide_the_binding(cluster):
+    flow = mw.Workflow()
+    rows = [{"user": "ada"}, {"user": "bob", "vip": True}, {"id": 1}]
+    step = flow.map(tasks.save_user, flow.add(tasks.echo, rows).output)
+    saved = flow.submit()[step]
+    assert saved.result(PATIENCE) == ["ada", *rows[1:]]
+    elements = cluster.request("GET", f"/v1/tasks/{saved.id}/elements")["elements"]
+    by_name, whole, unambiguous = (element["record"].get("warning", "") for element in elements)
+    assert "as arguments by name" in by_name and "whole as 'user'" in whole and not unambiguous
+
+
+@pytest.mark.parametrize("result", [{"a": 1}, {}, "text"], ids=repr)
+def test_fan_out_needs_a_list(anywhere, result):
+    flow = mw.Workflow()
+    source = flow.add(tasks.echo, result)
+    fanned = flow.map(tasks.echo, source.output)
+    with pytest.raises(mw.TaskFailed, match="a fan-out needs a list"):
+        flow.submit()[fanned].result(PATIENCE)
+
+
+def test_skipped_fan_out_needs_no_list(cluster):
+    flow = mw.Workflow()
+    source = flow.add(tasks.echo.options(name="source"), "none")
+    flow.map(tasks.echo.options(if_='fromJSON(steps.source.result) != "none"'), source.output)
+    last = flow.add(tasks.echo, source.output)
+    assert flow.submit()[last].result(PATIENCE) == "none"
+
+
+def test_fan_out_over_the_lines_of_a_command(cluster):
+    flow = mw.Workflow()
+    fanned = flow.map(tasks.echo, flow.command('printf "a\\nb\\n" > "$MW_RESULT"').output)
+    assert flow.submit()[fanned].result(PATIENCE) == ["a", "b"]
+
+
+def test_output_in_a_string_is_rejected():
+    flow = mw.Workflow()
+    output = flow.add(tasks.echo, 17).output
+    for add in [
+        lambda: flow.add(tasks.echo, f"invoices/{output}.pdf"),
+        lambda: flow.add(tasks.echo, {"names": [str(output).upper()]}),
+        lambda: flow.add(tasks.echo.options(env={"ID": f"{output!r}"}), 1),
+        lambda: flow.map(tasks.echo, [f"{[output]}"]),
+        lambda: flow.command(f"echo {output}"),
+    ]:
+        with pytest.raises(TypeError, match="formatted into a string"):
+            add()
+    with pytest.warns(RuntimeWarning, match="always true"):
+        assert output
+
+
 @pytest.mark.parametrize("day", [date.min, "0001-01-01"])
 def test_annotation_converts_a_step_output_with_or_without_tags(mw_inline, day):
     flow, row, expected = mw.Workflow(), {"x": 1, "day": day}, tasks.Point(1, date.min)

@@ -42,3 +42,13 @@ def test_reuse_after_a_snooze_warns(cluster):
     warning = f"reusing the child {handle.result(PATIENCE)} (tasks.add)"
     assert warning in handle.logs("stderr")
     assert warning in handle.status().details["last"]["warning"]
+
+
+def test_unique_task_that_submits_its_own_key_warns(cluster, queue):
+    handle = tasks.submit_next_run.options(unique=queue).submit(queue, False)
+    assert handle.result(PATIENCE) == handle.id
+    assert "successor=True" in handle.status().details["last"]["warning"]
+    handle = tasks.submit_next_run.options(unique=queue + "2").submit(queue + "2", True)
+    assert handle.result(PATIENCE) != handle.id
+    cluster.attach(handle.result()).exception(PATIENCE)
+    assert "warning" not in handle.status().details["last"]

@@ -10,7 +10,7 @@ from django.tasks import TaskResultStatus, default_task_backend, task
 from django.tasks.exceptions import InvalidTask, TaskResultDoesNotExist, TaskResultMismatch
 from django.tasks.signals import task_enqueued
 from django.utils import timezone
-from support import eventually
+from support import PATIENCE, eventually
 
 from mwqueue.django import Backend, prepare
 
@@ -85,6 +85,15 @@ def test_context_and_retries(app):
     result = finish(app.second_attempt.enqueue())
     assert (result.return_value, result.attempts, result.backend) == ([result.id, 2], 2, "retrying")
     assert [error.exception_class for error in result.errors] == [OSError]
+
+
+@pytest.mark.parametrize(("mode", "ending"), [("mw_client", "error"), ("mw_client", "snooze"), ("mw_inline", "error")])
+def test_next_attempt_reuses_enqueued_children(app, request, tmp_path, mode, ending):
+    request.getfixturevalue(mode)
+    app.enqueue_children.submit(str(tmp_path / ending)).result(PATIENCE)
+    attempts = [line.split() for line in (tmp_path / ending).read_text().splitlines()]
+    assert len(set(attempts[0])) == 5
+    assert [len(set(ids)) for ids in zip(*attempts, strict=True)] == [1, 1, 1, 1, 2]
 
 
 def test_async(app):

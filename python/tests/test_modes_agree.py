@@ -52,9 +52,9 @@ def empty_map(divisor, relation):
     return [outcome(lambda step=step: run[step]) for step in (empty, last)]
 
 
-def fan_out(values, task=t.invert):
+def fan_out(values):
     flow = mw.Workflow()
-    last = flow.add(t.total, flow.map(task, flow.add(t.echo, values).output).output)
+    last = flow.add(t.total, flow.map(t.invert, flow.add(t.echo, values).output).output)
     return flow.submit()[last]
 
 
@@ -97,7 +97,8 @@ CALLS = {
     "fan-out": (lambda: fan_out([1, 2]), 1.5),
     "empty fan-out": (lambda: fan_out([]), 0),
     "fan-out over None": (lambda: fan_out(None), 0),
-    "fan-out over a number": (lambda: fan_out(5, t.count), 1),
+    "fan-out over a number": (lambda: fan_out(5), SKIPPED),
+    "fan-out over a map": (lambda: (flow := mw.Workflow()).map(t.echo, flow.map(t.echo, [[1]]).output), TypeError),
     "empty workflow": (lambda: mw.Workflow().submit(), REFUSED),
     "invalid step": (lambda: chord([1], retries=-1), REFUSED),
     "ignored result": (t.save.submit, None),

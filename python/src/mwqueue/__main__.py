@@ -62,7 +62,13 @@ def _parser() -> argparse.ArgumentParser:
     )
     add = worker.add_argument
     add("modules", nargs="*", metavar="MODULE", help="a module that defines tasks, such as app.tasks")
-    add("-c", "--concurrency", type=_positive, metavar="N", help="run N tasks at a time (default: the number of CPUs)")
+    add(
+        "-c",
+        "--concurrency",
+        type=_positive,
+        metavar="N",
+        help="run N tasks at a time, not counting tasks that wait for other tasks (default: the number of CPUs)",
+    )
     add(
         "--pool",
         choices=["process", "thread"],

@@ -33,7 +33,8 @@ from ._api.task import Call
 from ._base.errors import APIError, NotFound, ResultError
 from ._base.http import Document
 from ._base.options import to_fields
-from ._context.job import Handler, Job
+from ._context.job import Handler, Job, running_job
+from ._context.parent import TimestampedRequest
 from ._context.registry import register
 from ._inline.mode import is_inline
 from ._replay.declared.children import IdentifiedRequest
@@ -109,6 +110,8 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
         else:
             if recording():
                 request = IdentifiedRequest(request, [request["run"]["args"], request["run"]["kwargs"]])
+            elif running_job.get():
+                request = TimestampedRequest(request, self._request(task, args, kwargs, None))
             result_id = self.client._submit(request, lambda *_: None).id
         result = _new_result(task, result_id, request["run"])
         task_enqueued.send(type(self), task_result=result)

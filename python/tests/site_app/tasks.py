@@ -2,6 +2,7 @@ import contextlib
 import time
 from pathlib import Path
 
+from asgiref.sync import async_to_sync
 from django.dispatch import receiver
 from django.tasks import task
 from django.tasks.signals import task_finished, task_started
@@ -68,3 +69,15 @@ async def countdown(n):
     if n:
         await mw.acontinue_as_new(n - 1)
     return "zero"
+
+
+@mw.task(retries=1, backoff="1ms")
+def enqueue_children(log):
+    mw.step("first", lambda: None)  # The inline mode reuses only the children of a function with a journal.
+    children = [pair.enqueue(1), pair.enqueue(1), pair.enqueue("x" * 2000), async_to_sync(double.aenqueue)(1)]
+    with mw.without_reuse():
+        children.append(pair.enqueue(1))
+    with open(log, "a") as file:
+        print(*(child.id for child in children), file=file)
+    if mw.current_job().attempt == 1:
+        raise mw.Snooze(0) if log.endswith("snooze") else OSError

@@ -13,7 +13,9 @@ from typing import Any, Self, TypeVar, Unpack, cast, overload
 from .._base.config import attempt_login, find_login
 from .._base.http import Document
 from .._base.options import CommandOptions, Options, to_fields
+from .._base.warnings import log
 from .._context.helper_threads import to_thread
+from .._context.job import running_job
 from .._context.parent import acting_parent, current_parent
 from .._context.registry import resolve_names
 from .._remote.backend import Backend, HTTPBackend
@@ -52,6 +54,16 @@ def task_ref(task_id: str | int) -> Document:
     if not (match := re.fullmatch(r"(?:task-)?([0-9]{1,19})", str(task_id))):
         raise ValueError(f"invalid task ID {task_id!r}: use a form such as 42 or 'task-0000000042'")
     return {"id": f"task-{int(match[1]):010d}"}
+
+
+def _warn_if_own_task(ref: Document) -> None:
+    """Warn if a submit has returned the task that made it, or that task's workflow."""
+    if (job := running_job.get()) and ref["id"] and ref["id"] in (job.task_id, job._job.get("workflow")):
+        log(
+            "own task",
+            f"this submit creates no task, because the running task {ref['id']} has the same key; "
+            "to run again, raise mwqueue.Snooze, or submit with the options unique and successor=True",
+        )
 
 
 class Client:
@@ -124,7 +136,9 @@ class Client:
 
     def _submit_workflow(self, request: Document) -> Document:
         request = resolve_names(request, self._is_inline)
-        return self._submit_all([request])[0] if recording_effects() else self._backend.submit_workflow(request)
+        ref = self._submit_all([request])[0] if recording_effects() else self._backend.submit_workflow(request)
+        _warn_if_own_task(ref)
+        return ref
 
     async def _asubmit(self, request: Document, decoder: Decoder[T]) -> Handle[T]:
         request = resolve_names(request, self._is_inline)
@@ -136,10 +150,12 @@ class Client:
         return self._handle(await asyncio.wrap_future(self._backend.submit([request])[0]), decoder)
 
     def _handle(self, ref: Document, decoder: Decoder[T]) -> Handle[T]:
+        _warn_if_own_task(ref)
         return Handle(self._backend, ref, decoder, ref.get("outcome"))  # Only the inline mode sets the outcome.
 
     def _submit_array(self, request: Document, values: list[Any], decoder: Decoder[T]) -> ArrayHandle[T]:
         ref = self._submit_one({**request, "values": values}) if values else {"id": ""}
+        _warn_if_own_task(ref)
         return ArrayHandle(self._backend, ref, decoder, None if "unique" in request and values else len(values))
 
     def command(self, command: Command, **options: Unpack[CommandOptions]) -> Handle[str]:

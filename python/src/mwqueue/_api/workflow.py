@@ -16,7 +16,7 @@ from .._remote.backend import Backend
 from .._running import empty_list
 from .._running.signature import Signature
 from .._values.classes import undeclared_in
-from .._values.codec import ResultOf, unsupported
+from .._values.codec import ResultOf, encode, unsupported
 from .._values.envelope import ENVELOPE, FAN_OUT, RESULT_OF
 from .._values.released import allow_json_form
 from .._values.results import EXACT, ITEMS, PLAIN
@@ -83,6 +83,11 @@ class Workflow:
                 raise TypeError("a fan-out takes no further arguments; include them in the items")
             if source.workflow is not self:
                 raise unsupported(source)
+            if self._is_array(source.step):
+                raise TypeError(
+                    f"a fan-out needs the result of a single task, but step {source.step!r} is a map; "
+                    "add a step that receives the map's output and returns it"
+                )
             self._connect(source.step, task._signature, GenericAlias(list, task._signature.first_hint), {ITEMS})
             request = _fan_out(request, source.step)
         elif encoded := [self._encode(task._signature, (value,), kwargs) for value in values]:
@@ -115,6 +120,11 @@ class Workflow:
         return {"workflow": resolve_names(self._request, False)}
 
     def _add(self, default_name: str, request: Document, sources: set[str]) -> str:
+        if ResultOf.MARKER in encode(request).lower():
+            raise TypeError(
+                "a step's output was formatted into a string, but it has no value until that step has run; "
+                "pass the output as an argument, and build the string inside the function"
+            )
         name = base = request.pop("name", None) or default_name.rpartition(".")[2]
         number = len(self._tasks)
         while name in self._tasks:
@@ -124,6 +134,9 @@ class Workflow:
             request["after"] = sorted(sources.union(request.get("after", ())))
         self._tasks[name] = request
         return name
+
+    def _is_array(self, step: str) -> bool:
+        return "values" in self._tasks[step] or "each-from" in self._tasks[step]
 
     def _encode(
         self, signature: Signature, args: Sequence[Any], kwargs: Mapping[str, Any]
@@ -137,8 +150,7 @@ class Workflow:
             if not isinstance(value, ResultOf) or value.workflow is not self:
                 return None
             uses.add((name, value.step))
-            source = self._tasks[value.step]
-            is_array = "values" in source or "each-from" in source
+            source, is_array = self._tasks[value.step], self._is_array(value.step)
             return {RESULT_OF: [value.step, "array" if is_array else "json" if "handler" in source else "text"]}
 
         payload = signature.to_payload(args, kwargs, placeholder, has_key="key" in self._request)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import sys
 import warnings
 from contextvars import ContextVar
@@ -31,6 +32,12 @@ def record(topic: object, message: str) -> None:
     """Add a warning to the running attempt, if there is one. Unlike `warn`, it cannot raise an exception."""
     if running := attempt_warnings.get():
         running.add(topic, message)
+
+
+def log(topic: object, message: str) -> None:
+    """Log a warning, and add it to the running attempt. The filters of the `warnings` module do not apply."""
+    record(topic, message)
+    logging.getLogger("mwqueue").warning("%s", message)
 
 
 def warn(message: str) -> None:

@@ -79,6 +79,14 @@ class Parent:
             return f"py-{digest}-{self._children[digest]}"
 
 
+class TimestampedRequest(dict[str, Any]):
+    """A request that contains the time of its submit. `identity`, which lacks that time, identifies it as a child."""
+
+    def __init__(self, request: Document, identity: Document) -> None:
+        super().__init__(request)
+        self.identity = identity
+
+
 def with_child_priority(request: Document) -> Document:
     """Return a request with the default priority that child tasks have in version 1.1."""
     if "tasks" in request:

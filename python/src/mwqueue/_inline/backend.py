@@ -14,7 +14,7 @@ from .._base.errors import APIError, Error, KeyUsed, NotFound
 from .._base.http import Document, Transport
 from .._context.job import Job, handlers, running_job
 from .._context.journal import running_step
-from .._context.parent import reuses_children
+from .._context.parent import TimestampedRequest, reuses_children
 from .._remote.submit_hooks import run_hooks
 from .._running import empty_list, pickled
 from .._running.attempt import Attempt
@@ -25,6 +25,10 @@ from .loops import run_attempt
 from .validation import check_task, check_workflow
 
 _MAX_SNOOZES = 1000
+_NEEDS_LIST = (
+    "a fan-out needs a list, but the function returned a single value; "
+    "return a list, such as list(result) for the keys of a dict"
+)
 
 
 def _resolved(value: Document) -> Future[Document]:
@@ -54,8 +58,9 @@ class InlineBackend:
     def submit(self, requests: Sequence[Document]) -> list[Future[Document]]:
         futures: list[Future[Document]] = [Future() for _ in requests]
         for request, future in zip(requests, futures, strict=True):
+            identity = request.identity if isinstance(request, TimestampedRequest) else request
             try:
-                future.set_result(self._run_child(json.loads(encode(request))))
+                future.set_result(self._run_child(json.loads(encode(request)), identity))
             except APIError as error:  # As on a cluster, it affects only one request.
                 future.set_exception(error)
         self.raise_pending()
@@ -231,11 +236,11 @@ class InlineBackend:
         self._tasks[ref["id"]], self._timeline.ends[ref["id"]] = ref, self._timeline.next_event()
         return ref
 
-    def _run_child(self, request: Document) -> Document:
+    def _run_child(self, request: Document, identity: Document) -> Document:
         """Run a task, unless a durable function has submitted it in an earlier attempt."""
         if not (job := running_job.get()) or not reuses_children.get():
             return self._run_once(request)
-        key = job._journal.effect_key(encode(request))
+        key = job._journal.effect_key(encode(identity))
         earlier = self._children.get(key) if job._job.get("replay") else None
         is_woken = job._journal.progress().get("waiting") and not running_step.get()
         if not earlier or not (is_woken or earlier.get("outcome", {}).get("state") in (None, "done")):
@@ -310,7 +315,13 @@ class InlineBackend:
         }
         job["queue"], values = request.get("queue", "default"), request.get("values")
         if "each-from" in request:
-            values = _items(after[-1]["result"]) if runs else [None]
+            items = json.loads(after[-1]["result"] or "null") if runs else [None]
+            if not isinstance(items, list | None):
+                last = {"error": f"cannot fan out over the result of {after[-1]['task']}: {_NEEDS_LIST}"}
+                ref["outcome"] = {"state": "failed", "last": last}
+                self._note_error(request, task_error(ref["id"], "failed", last))
+                return ref
+            values = items or []
         if values is None:
             if runs:
                 del ref["outcome"], self._timeline.ends[ref["id"]]
@@ -341,12 +352,6 @@ def _stuck(task_id: str, runs: dict[str, _Run]) -> Error:
             remedy = "send it before you wait for the task, or use the mw_worker fixture"
             return Error(f"{id_} waits for a message on topic {topic!r}; {remedy}")
     return Error(f"{task_id} is in a deadlock with {', '.join(runs)}")
-
-
-def _items(result: str | None) -> list[object]:
-    """Return the items of a fan-out. The master reads any result other than a list as one line of text."""
-    value = json.loads(result or "null")
-    return value if isinstance(value, list) else [] if value is None else [result]
 
 
 def _dependency(ref: Document) -> Document:

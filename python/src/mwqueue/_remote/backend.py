@@ -14,7 +14,7 @@ from .._base.config import Login
 from .._base.errors import APIError, KeyUsed, NotFound, ResultError
 from .._base.fork import PerProcess
 from .._base.http import Document, Interrupted, Transport
-from .._context.parent import Parent, current_parent, lending, reuses_children, with_child_priority
+from .._context.parent import Parent, TimestampedRequest, current_parent, lending, reuses_children, with_child_priority
 from .._values.codec import encode
 from .._values.released import without_defaults, without_envelopes
 from .cancellation import cancel_unstarted
@@ -110,6 +110,8 @@ class HTTPBackend:
             return adopted
         if not parent or not reuses_children.get():
             return {**adopted, "key": "py-" + os.urandom(12).hex()}
+        if isinstance(request, TimestampedRequest):
+            return {**adopted, "key": self._child_key(parent, parent.adopt(request.identity))[0]}
         key, exists = self._child_key(parent, adopted)
         if parent.is_retry and (old := without_envelopes(request)) != adopted:
             # An earlier attempt may have run with mwqueue 1.1.
@@ -165,7 +167,9 @@ class HTTPBackend:
                 f"the arguments have {len(body)} bytes, over the limit of 64 MiB; pass their location instead"
             )
         # The API accepts an array only alone. A unique key does not make the bisection of a batch safe.
-        return Submission(body, hook_labels, alone="values" in request or "unique" in request)
+        alone = "values" in request or "unique" in request
+        matches_by_key = isinstance(request, TimestampedRequest) and request.keys().isdisjoint(("key", "unique"))
+        return Submission(body, hook_labels, alone, matches_by_key)
 
     def submit(self, requests: Sequence[Document]) -> list[Future[Document]]:
         submissions = [self._submission(request) for request in requests]

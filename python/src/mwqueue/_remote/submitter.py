@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import threading
 from collections import deque
 from collections.abc import Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass, field
 from typing import Any
+from urllib.parse import quote
 
 from .._base.errors import APIError, KeyUsed, Unavailable
 from .._base.http import Document, Transport
@@ -24,6 +26,7 @@ class Submission:
     body: bytes
     hook_labels: frozenset[str] = frozenset()
     alone: bool = False
+    matches_by_key: bool = False  # The key's task is this task, although its payload has another timestamp.
     future: Future[Document] = field(default_factory=Future)
 
 
@@ -122,5 +125,8 @@ class Submitter:
         except KeyUsed as error:
             if len(batch) > 1:
                 raise
+            if batch[0].matches_by_key:
+                key = json.loads(batch[0].body)["key"]
+                return [self._transport.call("GET", "/keys?key=" + quote(key, safe=""))]
             response = resubmit(self._transport, post, batch[0].body, batch[0].hook_labels, error)
         return list(response["tasks"])

@@ -16,6 +16,7 @@ from pathlib import PurePath
 from typing import Any
 from uuid import UUID
 
+from .._base.warnings import warn
 from .classes import codecs, field_types, parse_time
 from .libraries import is_lazy_text, is_model, is_numpy_scalar, is_pandas_time
 
@@ -28,8 +29,21 @@ JSON_TYPES = (dict, list, str, int, float, bool)
 class ResultOf:
     """A placeholder for the result of a workflow step."""
 
+    MARKER = "mwqueue_step_output"
+    """The word by which a workflow recognizes a placeholder that was formatted into a string."""
+
     def __init__(self, step: str, workflow: object) -> None:
         self.step, self.workflow = step, workflow
+
+    def __repr__(self) -> str:
+        return f"<{self.MARKER} {self.step}>"
+
+    def __bool__(self) -> bool:
+        warn(
+            f"the output of step {self.step!r} is a placeholder, which is always true; "
+            'test the result with the option if_, or the variable with "is not None"'
+        )
+        return True
 
 
 def unsupported(value: object) -> TypeError:
