@@ -102,7 +102,7 @@ func (x *ParamExpander) JSON(field string, value json.RawMessage) json.RawMessag
 }
 
 // code expands a program's text. In a shell's code, a reference becomes the parameter's variable, quoted to suit
-// its context, so that the shell never runs a part of the value.
+// its context, so that the shell never runs a part of the value. Code that may change the variable reads a copy.
 func (x *ParamExpander) code(field, text string, isShellCode, hasPlaceholders bool) string {
 	if !isShellCode {
 		if hasPlaceholders {
@@ -122,9 +122,12 @@ func (x *ParamExpander) code(field, text string, isShellCode, hasPlaceholders bo
 		return pieces[0]
 	}
 	template, err := shellsyntax.ParseTemplate(pieces)
-	variables := make([][]string, len(names))
+	variables, preserved := make([][]string, len(names)), make(map[string]string)
 	for i := 0; i < len(names) && err == nil; i++ {
-		variables[i], err = names[i:i+1], template.Places[i].Check(x.Params[names[i]])
+		if preserved[names[i]] == "" {
+			preserved[names[i]] = template.Preserve(names[i], "mw_param_"+names[i])
+		}
+		variables[i], err = []string{preserved[names[i]]}, template.Places[i].Check(x.Params[names[i]])
 		if template.Places[i].Arithmetic != "" { // Another value would need the same check.
 			x.noteInserted(names[i])
 		}
