@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/client/read"
+	"github.com/mwqueue/mw/internal/policy/rerun"
 	"github.com/mwqueue/mw/internal/store/orderblock"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
@@ -33,35 +35,49 @@ func (c *Repairer) ReplaceBlockers(ctx context.Context, run task.Spec, earlier [
 	if len(earlier) == 0 || len(OrderedSpecs(&run)) == 0 {
 		return run, false, nil
 	}
-	counterparts := map[string]*task.Spec{"": &run} // by step name
-	if run.Workflow != nil {
-		w := *run.Workflow
-		w.Plan, run.Workflow = slices.Clone(w.Plan), &w
-		for i := range w.Plan {
-			counterparts[w.Plan[i].Name] = &w.Plan[i].Spec
-		}
-	}
+	var old []read.Task
 	for _, id := range earlier {
 		tasks, err := c.orderedTasks(ctx, id)
 		if err != nil {
 			return run, false, err
 		}
-		for _, t := range tasks {
-			spec := counterparts[t.Spec.Step]
-			if spec == nil || spec.OrderKey != t.Spec.OrderKey || t.Spec.Owner != run.Owner {
-				continue
-			}
-			blocker, err := c.blockerOf(ctx, t.ID)
-			if err != nil {
-				return run, false, err
-			}
-			if blocker != "" {
-				spec.RetryOf, spec.RetryRoot = blocker, cmp.Or(orderPosition(&t.Spec), t.ID)
-				changedStep = changedStep || spec != &run
-			}
-		}
+		old = append(old, tasks...)
+	}
+	old = slices.DeleteFunc(old, func(t read.Task) bool { return t.Spec.Owner != run.Owner })
+	if run.Workflow == nil {
+		plan := []task.Step{{Spec: run}}
+		_, err := c.takePlaces(ctx, plan, old)
+		return plan[0].Spec, false, err
+	}
+	w := *run.Workflow
+	w.Plan, run.Workflow = slices.Clone(w.Plan), &w
+	changedStep, err := c.takePlaces(ctx, w.Plan, old)
+	if err != nil {
+		return run, false, err
+	}
+	if err := rerun.CheckOrder(w.Plan); err != nil {
+		return run, false, read.InvalidError(fmt.Sprintf(`%v, or repair the failed run with "mw resume"`, err))
 	}
 	return run, changedStep, nil
+}
+
+// takePlaces applies [rerun.TakePlaces] to the old tasks that have an order key.
+func (c *Repairer) takePlaces(ctx context.Context, plan []task.Step, old []read.Task) (changed bool, _ error) {
+	var places []rerun.Place
+	for _, t := range old {
+		if t.ID == "" || t.Spec.OrderKey == "" {
+			continue
+		}
+		blocker, err := c.blockerOf(ctx, t.ID)
+		if err != nil {
+			return false, err
+		}
+		places = append(places, rerun.Place{
+			Key: t.Spec.OrderKey, Step: t.Spec.Step, Position: cmp.Or(orderPosition(&t.Spec), t.ID),
+			Task: cmp.Or(blocker, t.ID), Blocks: blocker != "",
+		})
+	}
+	return rerun.TakePlaces(plan, places), nil
 }
 
 // WithoutBlockedRuns removes the runs that cannot finish before a repair from a schedule's pending runs, which are

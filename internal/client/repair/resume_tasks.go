@@ -165,6 +165,7 @@ func (c *Repairer) readNode(ctx context.Context, l *lineage, byRun map[task.ID]*
 // submitPlanned retries the given runs in order.
 func (c *Repairer) submitPlanned(ctx context.Context, ids []task.ID, planned map[task.ID]*lineage, how rerun.Request, report func(Rerun, error)) error {
 	r := retrier{Repairer: c, matched: true, changes: how.Changes, planned: planned, retries: make(map[task.ID]task.ID), partial: make(map[task.ID]task.ID)}
+	r.steps = newStepResolver(c)
 	submitted := false
 	r.report = func(of task.ID, as Ref, err error) error {
 		l := planned[of]

@@ -42,7 +42,7 @@ type Targets struct {
 // Retry submits finished tasks again as new tasks. A new task keeps only a unique key; see
 // [Repairer.Resubmit]. It depends on the retries of its original's dependencies. Dependencies
 // are retried before their dependents, whatever the order of the targets. Targets that overlap, such as a
-// workflow and its step, share one new task.
+// workflow and its step, share one new task. A step that a later run of its workflow has repeated is retried in that run.
 //
 // Retry calls the report function with each new task or error, and stops if that function returns an
 // error. Tasks that a user named are reported in the given order, and arrays among them are retried
@@ -55,6 +55,7 @@ func (c *Repairer) Retry(ctx context.Context, targets Targets, report func(of ta
 		ctx = forMissingWork(ctx)
 	}
 	r := retrier{Repairer: c, report: report, matched: targets.Matched, changes: targets.Changes, retries: make(map[task.ID]task.ID), partial: make(map[task.ID]task.ID)}
+	r.steps = newStepResolver(c)
 	merged, covers, err := r.mergeOverlaps(ctx, targets.IDs)
 	if err != nil {
 		return err
@@ -127,6 +128,7 @@ type retrier struct {
 	*Repairer
 	report  func(of task.ID, as Ref, err error) error
 	matched bool
+	steps   *stepResolver
 
 	changes retries.Changes
 	planned map[task.ID]*lineage // The plan of a resume, by the run to retry.
@@ -278,6 +280,9 @@ func (r *retrier) resubmitArray(ctx context.Context, id task.ID, spec task.Spec)
 // prepare returns the spec for a retry of t, with updated dependencies.
 func (r *retrier) prepare(ctx context.Context, t read.Task) (task.Spec, error) {
 	spec, err := RetrySpec(t)
+	if err == nil {
+		err = r.steps.checkCurrent(ctx, t)
+	}
 	if err != nil {
 		return spec, err
 	}

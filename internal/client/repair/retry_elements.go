@@ -76,6 +76,12 @@ func (c *Repairer) RetryElements(ctx context.Context, s *Selection, changes ...r
 		spec = c.Apply(spec)
 	}
 	if err == nil {
+		err = newStepResolver(c).checkCurrent(ctx, read.Task{ID: s.ID, Spec: a.Spec})
+	}
+	if err == nil {
+		spec, err = c.withNewestInputs(ctx, spec)
+	}
+	if err == nil {
 		spec, err = c.renewDependencies(ctx, spec, make(map[task.ID]task.ID))
 	}
 	if err != nil {

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -15,7 +16,7 @@ import (
 // mergeOverlaps returns the targets of a retry such that each piece of work runs once. It also returns the
 // selected tasks that each target stands for.
 func (r *retrier) mergeOverlaps(ctx context.Context, ids []task.ID) (merged []task.ID, covers map[task.ID][]task.ID, err error) {
-	selected, err := r.readWork(ctx, ids)
+	selected, replaced, err := r.readCurrentWork(ctx, ids)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -30,7 +31,8 @@ func (r *retrier) mergeOverlaps(ctx context.Context, ids []task.ID) (merged []ta
 	}
 	covers = make(map[task.ID][]task.ID)
 	for _, id := range ids {
-		target, w := id, selected[id]
+		target := cmp.Or(replaced[id], id)
+		w := selected[target]
 		if w.workflow.ID == "" && !r.matched { // Each mention of a single task asks for a copy.
 			merged, covers[id] = append(merged, id), []task.ID{id}
 			continue
@@ -46,6 +48,22 @@ func (r *retrier) mergeOverlaps(ctx context.Context, ids []task.ID) (merged []ta
 		covers[target] = append(covers[target], id)
 	}
 	return merged, covers, nil
+}
+
+// readCurrentWork reads the selected tasks, with each replaced step exchanged for its replacement.
+func (r *retrier) readCurrentWork(ctx context.Context, ids []task.ID) (selected map[task.ID]work, replaced map[task.ID]task.ID, err error) {
+	if selected, err = r.readWork(ctx, ids); err != nil {
+		return nil, nil, err
+	}
+	if replaced, err = r.steps.replacements(ctx, selected); err != nil || len(replaced) == 0 {
+		return selected, nil, err
+	}
+	current := make([]task.ID, len(ids))
+	for i, id := range ids {
+		current[i] = cmp.Or(replaced[id], id)
+	}
+	selected, err = r.readWork(ctx, current)
+	return selected, replaced, err
 }
 
 // addStaleWorkflows adds the workflows in which a selected step would receive an outdated result, or lack its

@@ -54,10 +54,11 @@ type workflowRepair struct {
 	rerun.Request
 	c *Repairer
 
-	old    read.Task // the run whose steps are examined
-	steps  []*repairStep
-	reused []task.ID
-	key    seal.Key // set if a corrected workflow needs new seals
+	old     read.Task   // the run whose steps are examined
+	dropped []read.Task // the steps that a corrected workflow lacks
+	steps   []*repairStep
+	reused  []task.ID
+	key     seal.Key // set if a corrected workflow needs new seals
 
 	wasPaused bool // "mw hold" of the workflow was in effect when a step ended
 }
@@ -138,6 +139,12 @@ func (r *workflowRepair) build(ctx context.Context, plan []rerun.Decision) (spec
 		hasNewInput := !r.All && (plan[i].Repeats || s.node.Forced != "")
 		step.Spec.RetryFresh = s.old.ID != "" && s.action == rerun.Run && (step.Spec.AwaitsItems() || hasNewInput && (step.Spec.Array != nil || s.old.Spec.Array != nil))
 		steps, plan[i].Held, plan[i].At = append(steps, step), step.Spec.Held, step.Spec.At
+	}
+	if _, err := r.c.takePlaces(ctx, steps, r.dropped); err != nil {
+		return spec, err
+	}
+	if err := rerun.CheckOrder(steps); err != nil {
+		return spec, fmt.Errorf("%s %w: %w", r.old.ID, read.ErrNotAgain, err)
 	}
 	if spec = r.old.Spec.Again(r.old.ID); !r.All {
 		spec = rerun.KeepGates(spec, r.old.Spec, r.old.Submitted, time.Now())

@@ -149,6 +149,7 @@ func (r *workflowRepair) applyFile(ctx context.Context) (dropped []rerun.Decisio
 	}
 	for _, s := range old {
 		if s.file == nil {
+			r.dropped = append(r.dropped, s.old)
 			dropped = append(dropped, rerun.Decision{Name: s.node.Name, Task: s.old.ID, Action: rerun.Drop, Reason: "not in the file"})
 		}
 	}

@@ -3,6 +3,7 @@ package integration
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -89,6 +90,59 @@ func TestLongScheduledRunWaitsForTheRepairOfAnEarlierRun(t *testing.T) {
 					})
 				})
 			}
+		}
+	}
+}
+
+func TestLongChangedWorkflowRepairsABlockedKeyOrIsRefused(t *testing.T) {
+	renamed, extended, twoKeyed := incrementalLoad(), incrementalLoad(), incrementalLoad()
+	renamed.Workflow.Plan[1].Name = "store"
+	plan := extended.Workflow.Plan
+	plan[1].After = []task.StepAfter{{Step: 1}}
+	fix := task.Step{Name: "fix", Spec: task.Spec{Handler: "step", OrderKey: "k"}, After: []task.StepAfter{{Step: 0}}}
+	extended.Workflow.Plan = slices.Insert(plan, 1, fix)
+	twoKeyed.Workflow.Plan[0].Spec.OrderKey = "k"
+	repairs := map[string]func(*steppedCluster, task.ID, task.Spec) error{
+		"resume": func(c *steppedCluster, id task.ID, file task.Spec) (refusal error) {
+			must(0, c.queue.ResumeMany(c.t.Context(), []task.ID{id}, rerun.Request{File: &file}, func(_ ops.Rerun, err error) { refusal = err }))
+			return refusal
+		},
+		"backfill": func(c *steppedCluster, _ task.ID, file task.Spec) error {
+			c.schedule("@yearly", task.OverlapQueue, file)
+			return c.queue.Backfill(c.t.Context(), "s", ops.Backfill{From: newYear(1990), To: newYear(1990)}, func(ops.BackfillRun) error { return nil })
+		},
+	}
+	for change, tt := range map[string]struct {
+		old, new task.Spec
+		refusal  string
+	}{
+		"renamed step":    {incrementalLoad(), renamed, ""},
+		"two keyed steps": {twoKeyed, twoKeyed, ""},
+		"new keyed step":  {incrementalLoad(), extended, "remove order-key from fix"},
+	} {
+		for name, repair := range repairs {
+			t.Run(change+"/"+name, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					c := startSteppedCluster(t)
+					c.schedule("@yearly", task.OverlapQueue, tt.old)
+					_, runs := backfillYears(t.Context(), c.queue, 1990, 1991, false)
+					c.settle()
+					c.finishAttempts(nil)
+					c.finishAttempts(errors.New("broken"))
+					c.succeed()
+					err := repair(c, runs[0], tt.new)
+					if tt.refusal != "" && err != nil && strings.Contains(err.Error(), tt.refusal) {
+						return
+					}
+					if err != nil || tt.refusal != "" {
+						t.Fatalf("the repair returned %v, want %q", err, tt.refusal)
+					}
+					c.succeed()
+					if got, want := c.loadedYears(), []int{1990, 1991}; !slices.Equal(got, want) {
+						t.Errorf("loaded %v, want %v", got, want)
+					}
+				})
+			})
 		}
 	}
 }

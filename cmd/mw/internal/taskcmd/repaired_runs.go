@@ -53,6 +53,9 @@ func chooseRun(c *cli.Context, client ops.Queue, id task.ID) (task.ID, error) {
 		return id, nil
 	}
 	repaired, err := repairedStep(c, client, id)
+	if err == nil && c.Bool("with-retries") && !hasFilters(c) {
+		repaired, err = ops.NewestRun(c.Context, client, repaired)
+	}
 	if err != nil {
 		return id, err
 	}

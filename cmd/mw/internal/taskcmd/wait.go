@@ -38,7 +38,8 @@ A filter is evaluated once, at the start. It excludes tasks that have been
 retried, unless you pass --state retried. If no task has the --name, the exit
 code is 125. A filter or key=K counts retries ("mw retry"): an array succeeds if
 each element has succeeded in some run. An ID stands for one run, unless you
-pass --with-retries.
+pass --with-retries. With that flag, a workflow or step stands for its
+newest run.
 
 On a terminal, a progress bar shows the numbers of done, failed and running
 tasks, and the estimated time left. Each array element counts as one task.
@@ -96,7 +97,11 @@ func waitAll(ctx context.Context, c *cli.Context, client ops.Queue, ids []task.I
 	out := console.AboveStatusLine(c.App.Writer)
 	for i, id := range ids {
 		wait, withRetries := client.Wait, countsRetries(c, i)
-		if withRetries {
+		if c.Bool("with-retries") && !hasFilters(c) {
+			wait = func(ctx context.Context, ref ops.Ref) (submit.Result, error) {
+				return ops.WaitForNewestRun(ctx, client, ref)
+			}
+		} else if withRetries {
 			wait = client.WaitWithRetries
 		}
 		g.Go(func() error {
