@@ -186,9 +186,9 @@ func TestZxidCounterOverflowBeginsAnEpoch(t *testing.T) {
 	}
 }
 
-// If the expiry loop runs late, it may have missed heartbeats, so every session gets its full
-// timeout again.
-func TestLateExpiryLoopGivesSessionsTheirFullTimeAgain(t *testing.T) {
+// If the expiry loop runs late, it may have missed heartbeats, so the delay does not count
+// toward a session's timeout. The time before the delay still counts.
+func TestLateExpiryLoopExtendsSessionsByTheDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newRig(t)
 		b.replica.sessions.Create(1, time.Second)
@@ -198,7 +198,7 @@ func TestLateExpiryLoopGivesSessionsTheirFullTimeAgain(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var loop sync.WaitGroup
 		loop.Go(func() { b.expireLoop(ctx) })
-		time.Sleep(8900 * time.Millisecond) // session 1's timeout, the stall, and almost all of session 2's timeout
+		time.Sleep(7900 * time.Millisecond) // the stall, and almost all of session 2's timeout
 		if got := b.proposed(); got != 1 {
 			t.Errorf("%d sessions expired, want 1", got)
 		}

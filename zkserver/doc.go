@@ -88,8 +88,8 @@
 //     made the change. The same holds for the replies to an await.
 //   - The zxids that a client sees never decrease. A failed write also has a zxid.
 //   - Sessions survive lost connections and server restarts. A session ends when its client closes
-//     it, or is silent for the session timeout while the server is running. After a start, or after
-//     the server process was suspended, every session gets its full timeout again.
+//     it, or is silent for the session timeout while the server is running. After a start, every
+//     session gets its full timeout again. Time in which the process was suspended does not count.
 //   - A client that moves to another member never sees an older state there. It keeps its session,
 //     its ephemeral znodes and its watches.
 //   - No input makes the server panic. limits.go and [Config] bound the memory for connections,
@@ -121,9 +121,9 @@
 // Liveness is not replicated. The leader tracks each session's last activity, from its own
 // connections and from the followers' heartbeat reports. A new leader lacks this information, so it
 // gives every session its full timeout plus one tick, counted from the term's first entry. A leader
-// that was suspended for more than a tick also resets all timeouts. Before the leader proposes to
-// expire a session, a majority must confirm its leadership. The proposal has no effect in another
-// term (session_expiry.go).
+// that was suspended for more than a tick extends every session by that time. Before the leader
+// proposes to expire a session, a majority must confirm its leadership. The proposal has no effect
+// in another term (session_expiry.go).
 //
 // A sync is answered only after the leader has received a heartbeat for the session that is newer
 // than the sync, and only if the session's expiry is not already proposed (request_sync.go). So an

@@ -30,8 +30,8 @@ const (
 //
 //	new term        -> give every session its full timeout, plus a grace period for the
 //	                   followers' heartbeat reports
-//	loop woke late  -> the process was suspended and may have missed heartbeats, so give
-//	                   every session its full timeout again
+//	loop woke late  -> the process was suspended and may have missed heartbeats, so extend
+//	                   every session by the time since the previous iteration
 //	session overdue -> confirm leadership with a majority, then propose the expiry; it
 //	                   takes effect only in this term, and only if the client has not
 //	                   reconnected
@@ -51,12 +51,13 @@ func (s *Server) expireLoop(ctx context.Context) error {
 		case <-timer.C:
 		}
 		now := time.Now()
-		late := now.Sub(last) - max(pause, expiryPeriod)
+		gap := now.Sub(last) // a stall may have begun right after the previous iteration
+		late := gap - max(pause, expiryPeriod)
 		last = now
 		if s.lead(now) {
 			if late > s.cfg.Tick {
-				s.log.Warn().Dur("took", late).Msg("expiry check ran late, resetting all session timeouts")
-				s.replica.live.RegrantAll(now)
+				s.log.Warn().Dur("took", late).Msg("expiry check ran late, extending all sessions by the delay")
+				s.creditStall(gap, now)
 			}
 			if err := s.expireOverdue(ctx, now); err != nil {
 				return err
@@ -65,6 +66,13 @@ func (s *Server) expireLoop(ctx context.Context) error {
 		pause = s.untilExpiry(time.Now())
 		timer.Reset(pause)
 	}
+}
+
+// creditStall extends every session by the length of a stall that has just ended.
+func (s *Server) creditStall(stall time.Duration, now time.Time) {
+	s.replica.mu.RLock()
+	defer s.replica.mu.RUnlock()
+	s.replica.live.CreditStall(stall, now, s.ownerActiveAt)
 }
 
 // untilExpiry is how long the expiry loop may sleep.

@@ -127,13 +127,31 @@ func (t *Tracker) Next() (time.Time, bool) {
 	return s.deadline, true
 }
 
-// RegrantAll restarts the timeout of every session, counted from the given time. Use it after this
-// process was paused and could not receive from clients.
+// RegrantAll restarts the timeout of every session, counted from the given time.
 func (t *Tracker) RegrantAll(now time.Time) {
+	t.setDeadlines(func(s *tracked) time.Time { return now.Add(s.timeout) })
+}
+
+// stallGrace is the least time that a session has left after a stall. The server needs it to read
+// the heartbeats that arrived during the stall.
+const stallGrace = 500 * time.Millisecond
+
+// creditStall postpones every deadline by the length of a stall that has just ended. No session
+// gains more than a heartbeat at the end of the stall would give it.
+func (t *Tracker) creditStall(stall time.Duration, now time.Time) {
+	t.setDeadlines(func(s *tracked) time.Time {
+		left := s.deadline.Sub(now)
+		credited := min(max(left+stall, stallGrace), s.timeout)
+		return now.Add(max(left, credited))
+	})
+}
+
+// setDeadlines replaces the deadline of every session, including overdue sessions.
+func (t *Tracker) setDeadlines(deadline func(*tracked) time.Time) {
 	t.queue = append(t.queue, t.overdue...)
 	t.overdue = nil
 	for i, s := range t.queue {
-		s.deadline = now.Add(s.timeout)
+		s.deadline = deadline(s)
 		s.checkAt = s.deadline
 		s.overdue, s.index = false, i
 	}

@@ -247,6 +247,21 @@ func (l *Liveness) RegrantAll(now time.Time) {
 	l.tracker.RegrantAll(now)
 }
 
+// CreditStall extends every session by the length of a stall that has just ended, during which this
+// member may have been unable to receive heartbeats. The callback is as for [Liveness.Overdue].
+func (l *Liveness) CreditStall(stall time.Duration, now time.Time, lastHeard func(ID) (at time.Time, ok bool)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	// The tracker learns of activity lazily. Activity that it learned later would get no credit.
+	l.readReportsLocked()
+	for id := range l.tracker.sessions {
+		if at, ok := lastHeard(id); ok {
+			l.tracker.Touch(id, at)
+		}
+	}
+	l.tracker.creditStall(stall, now)
+}
+
 // A Heard value records a session's last activity. Age is an upper bound on the time since that
 // activity.
 type Heard struct {

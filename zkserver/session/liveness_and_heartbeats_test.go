@@ -63,3 +63,54 @@ func TestEndedSessionsStayMarkedAsExpiring(t *testing.T) {
 		t.Error("sessions that ended long ago are remembered")
 	}
 }
+
+func notConnected(ID) (time.Time, bool) { return time.Time{}, false }
+
+func TestStallIsCreditedFromTheLastActivity(t *testing.T) {
+	const timeout, stall = 20 * time.Second, 30 * time.Second // the stall lasts from 25 s to 55 s
+	l := NewLiveness()
+	l.Lead(1, NewTable([]byte("secret")), at(0))
+	l.Start(1, timeout, at(10))
+	l.Start(2, timeout, at(10))
+	l.Start(3, timeout, at(10))
+	l.Start(4, timeout, at(10))
+	l.Start(5, timeout, at(5.25))
+	l.Start(6, timeout, at(56))
+	l.Report(1, EncodeReports([]Heard{{ID: 3, Age: time.Second}}, 100)[0], at(24))
+	local := map[ID]time.Time{2: at(24), 4: at(54)}
+
+	l.CreditStall(stall, at(55), func(id ID) (time.Time, bool) {
+		heard, ok := local[id]
+		return heard, ok
+	})
+	for _, tt := range []struct {
+		id   ID
+		what string
+		want float64
+	}{
+		{1, "silent", 60},
+		{2, "active on this member", 74},
+		{3, "active on a follower", 73},
+		{4, "active during the stall", 75},
+		{5, "almost overdue", 55.5},
+		{6, "within a new leader's grace period", 76},
+	} {
+		if got, _ := l.Deadline(tt.id); !got.Equal(at(tt.want)) {
+			t.Errorf("%s: the deadline is at %v, want %v s", tt.what, got.Sub(epoch), tt.want)
+		}
+	}
+}
+
+func TestRepeatedStallsDoNotKeepASilentSessionAlive(t *testing.T) {
+	table, l := NewTable([]byte("secret")), NewLiveness()
+	table.Create(1, 25*time.Second)
+	l.Lead(1, table, at(0))
+	l.CreditStall(2*time.Second, at(12), notConnected)
+	l.CreditStall(2*time.Second, at(24), notConnected)
+	if got := l.Overdue(at(28.9), table, notConnected); len(got) != 0 {
+		t.Errorf("overdue before the timeout plus the stalls: %v", got)
+	}
+	if got := l.Overdue(at(29), table, notConnected); len(got) != 1 {
+		t.Errorf("overdue after the timeout plus the stalls: %v, want session 1", got)
+	}
+}
