@@ -119,6 +119,10 @@ func (l *loop) receiveVersion(from int, b []byte) {
 
 // raiseVersion runs on the leader and proposes the highest format version that all members support.
 // A member without a recent report is assumed to support only the first version.
+//
+// A founding member that has never started does not delay the upgrade to Config.RaiseTo, because
+// clients may depend on that version. Like an absent server, it has no data, and checks the version
+// when it joins. If it claims its number first, the claim voids the proposal's base.
 func (l *loop) raiseVersion() {
 	m := l.roster.get()
 	if !l.leading || l.version <= m.Version() {
@@ -132,6 +136,9 @@ func (l *loop) raiseVersion() {
 	version := m.SpokenByAll(l.peers.self, goal, func(number int) uint8 {
 		if t, ok := l.versions[number]; ok && l.clock-t.at <= versionReportTTL {
 			return t.version
+		}
+		if s, ok := m.Member(number); ok && s.Directory == 0 {
+			return l.raiseTo
 		}
 		return membership.FirstVersion
 	})

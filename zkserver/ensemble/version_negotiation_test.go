@@ -103,6 +103,33 @@ func TestVersionWaitsForDownMember(t *testing.T) {
 	})
 }
 
+// A founding member that has never started has no data, so the others do not wait for it. If its
+// program is older, it stops before it applies a command of the later version.
+func TestVersionDoesNotWaitForAMemberThatHasNeverJoined(t *testing.T) {
+	for _, lateVersion := range []uint8{1, 2} {
+		p := faultFree
+		p.members = 3
+		runScenario(t, p, func(s *sim) {
+			for _, m := range s.members[:2] {
+				m.maxVersion = 2
+				m.boot()
+			}
+			s.within(20*time.Second, "version 2", func() bool { _, high := s.written(); return high == 2 })
+			late := s.members[2]
+			late.maxVersion = lateVersion
+			late.boot()
+			if lateVersion == 2 {
+				s.within(5*time.Second, "version 2 on all members", func() bool { low, _ := s.written(); return low == 2 })
+				return
+			}
+			s.run(s.now()+5*time.Second, func() bool { return s.err != nil || late.refused != nil })
+			if !errors.Is(late.refused, ErrOutdated) {
+				t.Errorf("an earlier program runs: %v", late.refused)
+			}
+		})
+	}
+}
+
 // An older program must reject a directory whose log or snapshot has a later version.
 func TestEarlierProgramIsRefused(t *testing.T) {
 	for name, snapshot := range map[string]int64{"log": 1_000_000, "snapshot": 30} {
