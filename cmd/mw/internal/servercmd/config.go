@@ -33,6 +33,9 @@ func Config(c *cli.Context) (zkserver.Config, error) {
 // settingsAndConfig is like [Config], and also returns the settings.
 func settingsAndConfig(c *cli.Context) (*settings, zkserver.Config, error) {
 	s, cfg, err := configWithUsableJVMFlags(c)
+	if err == nil {
+		err = s.checkRestrictions(cfg)
+	}
 	if err != nil {
 		s.warn() // Print the warnings before the error: they may reveal that a missing key is only misspelled.
 		return s, cfg, err

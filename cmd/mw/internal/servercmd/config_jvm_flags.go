@@ -1,14 +1,12 @@
 package servercmd
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
+	"iter"
 	"maps"
 	"os"
 	"path/filepath"
@@ -19,24 +17,15 @@ import (
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/mwqueue/mw/zkserver/zoocfg"
 	"github.com/urfave/cli/v2"
-	"mvdan.cc/sh/v3/expand"
-	"mvdan.cc/sh/v3/syntax"
 )
 
 // jvmVariables lists the variables that the JVM, Debian's service and the start scripts of Kafka
 // and ZooKeeper take JVM flags from. Later variables override earlier variables.
 var jvmVariables = []string{"JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "JAVA_OPTS", "KAFKA_OPTS", "SERVER_JVMFLAGS", "JVMFLAGS"}
 
-// jvmScripts lists the files next to zoo.cfg that set those variables, in the order in which
-// Debian's service and zkEnv.sh read them.
-var jvmScripts = []string{"environment", "zookeeper-env.sh", "java.env"}
-
-// unevaluated replaces a command substitution, so that the other flags of the variable stay usable.
-const unevaluated = "$(…)"
-
 // configWithUsableJVMFlags is like [settings.load], but ignores each optional JVM flag that would
 // prevent the start, with a warning. Release 1.2.0 ignores these flags, and a server that starts with
-// that release must start with this release too.
+// that release must start with this release too, unless [settings.checkRestrictions] objects.
 func configWithUsableJVMFlags(c *cli.Context) (*settings, zkserver.Config, error) {
 	s := new(settings)
 	cfg, err := s.load(c)
@@ -102,6 +91,7 @@ func (s *settings) usedJVMProperties() map[string]string {
 		}
 		s.optional = append(s.optional, name)
 		if reason, skip := s.skipped[name]; skip {
+			s.noteUnapplied(name, properties[name], reason)
 			delete(properties, name)
 			s.Warnings = append(s.Warnings, zoocfg.Warning{
 				File: "JVM flags", Key: name, Text: fmt.Sprintf("has no effect, because it would prevent the start: %v", reason),
@@ -137,110 +127,102 @@ func (s *settings) limitMaxBufferFlag() {
 }
 
 // jvmProperties returns the system properties (-DNAME=VALUE) that Apache ZooKeeper would receive if
-// it were started with the same zoo.cfg and environment.
+// it were started with the same zoo.cfg and environment. It records the flags that only a shell
+// could evaluate in s.unapplied.
 func (s *settings) jvmProperties() map[string]string {
 	if s.name == "" {
 		return nil
 	}
-	dir := filepath.Dir(s.name)
-	vars := shellVariables{"ZOOCFGDIR": dir}
-	for _, name := range jvmScripts {
-		if err := vars.readScript(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			s.warnf(name, "was not fully read (%v): move its settings to zoo.cfg", err)
-		}
-	}
+	scripts := readJVMScripts(filepath.Dir(s.name), s.warnf)
 	properties := map[string]string{}
 	s.sources = map[string]string{}
+	vars := scripts.variables(0)
 	for _, variable := range jvmVariables {
-		for flag := range strings.FieldsSeq(vars.get(variable)) {
-			property, ok := strings.CutPrefix(flag, "-D")
-			name, value, _ := strings.Cut(property, "=")
-			if ok && !strings.Contains(property, unevaluated) {
+		flags := vars.get(variable)
+		if slices.Contains(strings.Fields(flags), unevaluated) {
+			s.warnf(variable, "lacks the flags that a command prints, because mw does not run the command: set them in zoo.cfg")
+		}
+		for name, value := range systemProperties(flags) {
+			if !strings.Contains(name+value, unevaluated) {
 				properties[name], s.sources[name] = value, variable
-			} else if ok && maySetProperty(flag) {
+			} else if serverProperty.MatchString("-D" + name) {
 				s.Warnings = append(s.Warnings, zoocfg.Warning{
 					File: variable, Key: name, Text: "has no effect, because mw does not run the command in its value: set it in zoo.cfg",
 				})
 			}
 		}
 	}
+	for _, flags := range scripts.possibleFlags() {
+		for name, value := range maps.Collect(systemProperties(flags)) {
+			if value != properties[name] {
+				s.noteUnapplied(name, value, errNeedsShell)
+			}
+		}
+	}
 	return properties
 }
 
-// The shellVariables type holds the assignments of shell scripts, which override the environment.
-type shellVariables map[string]string
-
-func (v shellVariables) get(name string) string {
-	if value, ok := v[name]; ok {
-		return value
-	}
-	return os.Getenv(name)
-}
-
-// readScript applies the top-level assignments of a script, and runs no command. It returns an
-// error if it has skipped a statement that may set a relevant property.
-func (v shellVariables) readScript(path string) error {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	text = bytes.ReplaceAll(bytes.TrimPrefix(text, []byte("\ufeff")), []byte("\r\n"), []byte("\n"))
-	file, err := syntax.NewParser().Parse(bytes.NewReader(text), "")
-	if err != nil {
-		return err
-	}
-	for _, stmt := range file.Stmts {
-		list := assignments(stmt)
-		for _, a := range list {
-			err = cmp.Or(err, v.assign(a))
-		}
-		if len(list) == 0 && maySetProperty(string(text[stmt.Pos().Offset():stmt.End().Offset()])) {
-			err = fmt.Errorf("line %d is not a plain assignment", stmt.Pos().Line())
+// systemProperties yields the name and value of each -D flag.
+func systemProperties(flags string) iter.Seq2[string, string] {
+	return func(yield func(name, value string) bool) {
+		for flag := range strings.FieldsSeq(flags) {
+			property, ok := strings.CutPrefix(flag, "-D")
+			name, value, _ := strings.Cut(property, "=")
+			if ok && !yield(name, value) {
+				return
+			}
 		}
 	}
-	return err
-}
-
-func maySetProperty(statement string) bool {
-	includes := strings.HasPrefix(statement, ". ") || strings.HasPrefix(statement, "source ")
-	return includes || serverProperty.MatchString(statement)
 }
 
 // serverProperty matches the start of a flag that may configure the server.
 var serverProperty = regexp.MustCompile(`-D(zookeeper|java\.security|jute|znode|readonlymode)\.`)
 
-// assignments returns the assignments of a statement such as "A=1" or "export A=1".
-func assignments(stmt *syntax.Stmt) []*syntax.Assign {
-	switch cmd := stmt.Cmd.(type) {
-	case *syntax.DeclClause:
-		return cmd.Args
-	case *syntax.CallExpr:
-		if len(cmd.Args) == 0 {
-			return cmd.Assigns
+var errNeedsShell = errors.New("it depends on a command or a condition, and mw runs no shell: set it in zoo.cfg")
+
+// noteUnapplied records a flag that is not applied, unless the flag turns its setting off or a key
+// overrides it. It must be called before any flag is applied.
+func (s *settings) noteUnapplied(name, value string, reason error) {
+	key, ok := strings.CutPrefix(name, "zookeeper.")
+	off := slices.Contains([]string{"", "false", "no", "off", "0", "-1"}, strings.ToLower(value))
+	if !ok || off || s.Given(key) {
+		return
+	}
+	if s.unapplied == nil {
+		s.unapplied = map[string]error{}
+	}
+	s.unapplied[key] = reason
+}
+
+// checkRestrictions returns an error if the server would admit connections that an unapplied JVM
+// flag excludes.
+func (s *settings) checkRestrictions(cfg zkserver.Config) error {
+	for _, key := range slices.Sorted(maps.Keys(s.unapplied)) {
+		if !s.isOpenWithout(key, cfg) {
+			continue
 		}
+		name := "zookeeper." + key
+		s.Warnings = slices.DeleteFunc(s.Warnings, func(w zoocfg.Warning) bool { return w.Key == name })
+		return configError(fmt.Errorf("the JVM flag -D%s restricts access, but cannot be applied: %v; "+
+			"to start without the restriction, add --set %s=false", name, s.unapplied[key], key))
 	}
 	return nil
 }
 
-// assign applies one assignment.
-func (v shellVariables) assign(a *syntax.Assign) error {
-	if a.Naked || a.Name == nil {
-		return nil
+// isOpenWithout reports whether enabling a key would restrict access to a server with the given
+// configuration.
+func (s *settings) isOpenWithout(key string, cfg zkserver.Config) bool {
+	switch key {
+	case "sessionRequireClientSASLAuth":
+		return !slices.Equal(cfg.EnforceAuth, []string{"sasl"})
+	case "enforce.auth.enabled":
+		return len(cfg.EnforceAuth) == 0
+	case "ssl.crl", "ssl.ocsp":
+		return cfg.TLS.ClientAuth != tls.NoClientCert
+	case "ssl.quorum.crl", "ssl.quorum.ocsp":
+		return s.PeerTLS.On || s.PeerTLS.Unify
+	case "admin.forceHttps", "admin.needClientAuth":
+		return s.Admin.Enabled && cfg.Operators.Admin != ""
 	}
-	value, err := expand.Literal(&expand.Config{
-		Env: expand.FuncEnviron(v.get),
-		CmdSubst: func(w io.Writer, _ *syntax.CmdSubst) error {
-			_, err := io.WriteString(w, unevaluated)
-			return err
-		},
-		ProcSubst: func(*syntax.ProcSubst) (string, error) { return unevaluated, nil },
-	}, a.Value)
-	if err != nil {
-		return fmt.Errorf("line %d: %w", a.Pos().Line(), err)
-	}
-	if a.Append {
-		value = v.get(a.Name.Value) + value
-	}
-	v[a.Name.Value] = value
-	return nil
+	return false
 }

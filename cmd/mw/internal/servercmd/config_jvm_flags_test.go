@@ -70,7 +70,7 @@ func TestUnusableJVMFlagsDoNotPreventTheStart(t *testing.T) {
 	for _, flags := range []string{
 		"-Dzookeeper.admin.forceHttps=true",
 		"-Dzookeeper.DigestAuthenticationProvider.superDigest=admin:x",
-		"-Dzookeeper.sessionRequireClientSASLAuth=true",
+		"-Dzookeeper.ssl.crl=true",
 		unified + "server.jks",
 		unified + "missing.pem",
 	} {
@@ -92,11 +92,77 @@ func TestJVMFlagsThatNeedAShellAreReported(t *testing.T) {
 		"[ -n \"$BIG\" ] && JVMFLAGS=-Djute.maxbuffer=8388608": "line 1 is not a plain assignment",
 		"\n. ./other.env":                          "line 2 is not a plain assignment",
 		"JVMFLAGS=" + jaasFlag + "`pwd`/jaas.conf": "does not run the command",
+		`JVMFLAGS="-ea $(cat flags)"`:              "lacks the flags that a command prints",
 	} {
 		inConfigDir(t, "java.env", text)
 		s := settings{name: "zoo.cfg"}
 		if got := s.jvmProperties(); len(got) > 0 || len(s.Warnings) != 1 || !strings.Contains(s.Warnings[0].Text, want) {
 			t.Errorf("%q: got %v with warnings %v, want %q", text, got, s.Warnings, want)
+		}
+	}
+}
+
+func TestEmptyVariableInAJVMFlagIsReported(t *testing.T) {
+	inConfigDir(t, "java.env", `JVMFLAGS="$JVMFLAGS -Dlog=$ZOOBINDIR -Djute.maxbuffer=${ZOOBINDIR:-2000} `+jaasFlag+`${ZOOBINDIR}/jaas.conf"`)
+	t.Setenv("ZOOBINDIR", "")
+	s := settings{name: "zoo.cfg"}
+	s.jvmProperties()
+	if len(s.Warnings) != 1 || !strings.Contains(s.Warnings[0].Text, "uses $ZOOBINDIR") {
+		t.Errorf("warnings: %v", s.Warnings)
+	}
+}
+
+func TestServerDoesNotStartWithoutARestrictionFromItsJVMFlags(t *testing.T) {
+	const (
+		sasl    = "sessionRequireClientSASLAuth"
+		enforce = "enforce.auth.enabled"
+		require = "-Dzookeeper." + sasl + "=true"
+		admin   = "admin.enableServer=true admin.serverAddress=127.0.0.1"
+		secure  = "secureClientPort=2281 secureClientPortAddress=127.0.0.1 ssl.keyStore.location=a.pem ssl.trustStore.location=ca.pem"
+	)
+	for _, tt := range []struct {
+		script, keys string
+		missing      string // the key that prevents the start, if any
+	}{
+		{"JVMFLAGS=" + require, "", sasl},
+		{`JVMFLAGS="` + require + " " + jaasFlag + `$(dirname $0)/jaas.conf"`, "", sasl},
+		{"JVMFLAGS=-Dzookeeper." + enforce + "=true", "", enforce},
+		{"JVMFLAGS=-Dzookeeper." + enforce + "=true", "enforce.auth.schemes=ldap", enforce},
+		{"JVMFLAGS=-Dzookeeper." + enforce + "=$(cat on)", "enforce.auth.schemes=ip", enforce},
+		{"JVMFLAGS=-Dzookeeper.admin.needClientAuth=true", admin, "admin.needClientAuth"},
+		{"[ -f on ] && JVMFLAGS=-Dzookeeper.ssl.ocsp=true", secure, "ssl.ocsp"},
+		{"if a; then ON=true; else ON=false; fi; JVMFLAGS=-Dzookeeper." + sasl + "=$ON", "", sasl},
+		{"F=" + require + "; a && JVMFLAGS=$F", "", sasl},
+		{"F=(-ea " + require + `); JVMFLAGS="${F[*]}"`, "", sasl},
+		{". $ZOOCFGDIR/secure.env", "", sasl},
+		{": ${JVMFLAGS:=" + require + "}", "", sasl},
+		{"JVMFLAGS=" + require + "\nnot a script (", "", sasl},
+
+		{"JVMFLAGS=" + require, sasl + "=false", ""},
+		{"JVMFLAGS=" + require, jaasProperty + "=", ""},
+		{"JVMFLAGS='" + require + " -Dzookeeper." + sasl + "=false'", "", ""},
+		{"JVMFLAGS='" + require + " " + jaasFlag + "jaas.conf'; a && JVMFLAGS+=' -ea'", "", ""},
+		{"JVMFLAGS=" + jaasFlag + "$(pwd)/jaas.conf", "", ""},
+		{"a && JVMFLAGS='-Djute.maxbuffer=2000 -Dzookeeper." + sasl + "=false'", "", ""},
+		{"a && CLIENT_JVMFLAGS=-Dzookeeper.ssl.crl=true", secure, ""},
+		{"a && JVMFLAGS=-Dzookeeper.ssl.crl=true", secure + " ssl.clientAuth=none", ""},
+		{"a && JVMFLAGS='-Dzookeeper.ssl.crl=true -Dzookeeper.ssl.quorum.crl=true'", "", ""},
+		{"# JVMFLAGS=" + require + "\nnot a script (", "", ""},
+		{"A=1; a && B=${A@a}${A@K}${!A[@]}$((A++))", "", ""},
+		{". ./java.env; . ./missing.env", "", ""},
+	} {
+		inConfigDir(t, "java.env", tt.script)
+		if err := os.WriteFile("secure.env", []byte("JVMFLAGS="+require), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		args := []string{"--config", "zoo.cfg"}
+		for key := range strings.FieldsSeq(tt.keys) {
+			args = append(args, "--set", key)
+		}
+		_, err := configure(t, args...)
+		refused := strings.Contains(fmt.Sprint(err), "-Dzookeeper."+tt.missing+" restricts access")
+		if tt.missing == "" && err != nil || tt.missing != "" && !refused {
+			t.Errorf("%q: got %v", tt, err)
 		}
 	}
 }

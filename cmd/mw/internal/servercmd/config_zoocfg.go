@@ -33,6 +33,9 @@ type settings struct {
 	optional []string          // the system properties that the server may start without
 	skipped  map[string]error  // the optional properties to ignore, with the reason
 
+	// unapplied holds the keys that a JVM flag enables or may enable without effect, with the reason.
+	unapplied map[string]error
+
 	access *serverAccess // nil if there is no access file or a zoo.cfg is used
 }
 

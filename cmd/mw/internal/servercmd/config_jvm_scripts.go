@@ -1,0 +1,253 @@
+package servercmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/expand"
+	"mvdan.cc/sh/v3/syntax"
+)
+
+// jvmScriptNames lists the files next to zoo.cfg that set JVM flags, in the order in which Debian's
+// service and zkEnv.sh read them.
+var jvmScriptNames = []string{"environment", "zookeeper-env.sh", "java.env"}
+
+// unevaluated replaces a command substitution, so that the other flags of the variable stay usable.
+const unevaluated = "$(…)"
+
+// The jvmScripts type holds what can be learned from those files without running a command.
+//
+// Only plain, top-level assignments take effect. The others, such as those behind a condition or in
+// an included file, are uncertain. They show which flags the server may be missing.
+type jvmScripts struct {
+	dir         string
+	assignments []scriptAssignment
+	uncertain   int      // the number of uncertain assignments
+	opaque      []string // text that could not be evaluated at all
+}
+
+type scriptAssignment struct {
+	*syntax.Assign
+	rank int // 0 if the assignment takes effect; otherwise its position among the uncertain ones, from 1
+}
+
+// readJVMScripts reads the scripts in a directory. It calls warnf with a script's name if a relevant
+// flag may be missing or wrong.
+func readJVMScripts(dir string, warnf func(name, format string, args ...any)) *jvmScripts {
+	j := &jvmScripts{dir: dir}
+	for _, name := range jvmScriptNames {
+		unset, err := j.read(filepath.Join(dir, name))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			warnf(name, "was not fully read (%v): move its settings to zoo.cfg", err)
+		}
+		for _, variable := range unset {
+			warnf(name, "uses $%s in a JVM flag, but that variable is empty: export it, or move the setting to zoo.cfg", variable)
+		}
+	}
+	return j
+}
+
+// read adds the assignments of a script, and returns the empty variables that relevant flags use. It
+// returns an error if it has skipped a statement that may set a relevant property.
+func (j *jvmScripts) read(path string) (unset []string, err error) {
+	text, file, err := j.parse(path)
+	if err != nil {
+		return nil, err
+	}
+	vars := j.variables(0)
+	for _, stmt := range file.Stmts {
+		source := text[stmt.Pos().Offset():stmt.End().Offset()]
+		list := assignments(stmt)
+		if len(list) == 0 {
+			if !j.addUncertain(stmt, true) {
+				j.opaque = append(j.opaque, source)
+			}
+			if maySetProperty(source) {
+				err = fmt.Errorf("line %d is not a plain assignment", stmt.Pos().Line())
+			}
+		}
+		for _, a := range list {
+			if a.Array != nil {
+				j.addUncertain(a, false)
+				continue
+			}
+			source := text[a.Pos().Offset():a.End().Offset()]
+			unset = append(unset, vars.emptyInFlags(source)...)
+			j.assignments = append(j.assignments, scriptAssignment{Assign: a})
+			if failed := vars.assign(a); failed != nil {
+				j.opaque = append(j.opaque, source)
+				err = cmp.Or(err, failed)
+			}
+		}
+	}
+	slices.Sort(unset)
+	return slices.Compact(unset), err
+}
+
+// parse reads a script. It records a script with a syntax error as opaque.
+func (j *jvmScripts) parse(path string) (text string, file *syntax.File, err error) {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return "", nil, err
+	}
+	text = strings.ReplaceAll(strings.TrimPrefix(string(b), "\ufeff"), "\r\n", "\n")
+	file, err = syntax.NewParser().Parse(strings.NewReader(text), "")
+	if err != nil {
+		j.opaque = append(j.opaque, text)
+	}
+	return text, file, err
+}
+
+// addUncertain adds the assignments within a node, and optionally within the files that it includes.
+// It reports whether it found any.
+func (j *jvmScripts) addUncertain(node syntax.Node, followIncludes bool) bool {
+	before := j.uncertain
+	syntax.Walk(node, func(node syntax.Node) bool {
+		switch n := node.(type) {
+		case *syntax.Assign:
+			j.uncertain++
+			j.assignments = append(j.assignments, scriptAssignment{n, j.uncertain})
+		case *syntax.CallExpr:
+			if followIncludes && len(n.Args) > 1 && (n.Args[0].Lit() == "." || n.Args[0].Lit() == "source") {
+				j.include(n.Args[1])
+			}
+		}
+		return true
+	})
+	return j.uncertain > before
+}
+
+// include adds the assignments of an included file as uncertain, if the file can be found.
+func (j *jvmScripts) include(word *syntax.Word) {
+	path, _ := j.variables(j.uncertain).expand(word)
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() {
+		return
+	}
+	if _, file, err := j.parse(path); err == nil {
+		j.addUncertain(file, false) // deeper includes lead to general files such as shell completions
+	}
+}
+
+// variables returns the variables as they would be if the first n uncertain assignments ran too.
+func (j *jvmScripts) variables(n int) shellVariables {
+	vars := shellVariables{"ZOOCFGDIR": j.dir}
+	for _, a := range j.assignments {
+		if a.rank <= n {
+			vars.assign(a.Assign) // read reports the errors
+		}
+	}
+	return vars
+}
+
+// These patterns find the flags in opaque text.
+var (
+	shellComment = regexp.MustCompile(`(?m)(^|\s)#.*`)
+	literalFlag  = regexp.MustCompile(`-Dzookeeper\.[\w.]+=[^\s"';)}]*`)
+)
+
+// possibleFlags returns lists of flags that a shell might pass to the JVM. Each uncertain assignment
+// is the last one to run for one list, so that an else branch does not hide its if branch.
+func (j *jvmScripts) possibleFlags() (lists []string) {
+	for n := range j.uncertain + 1 {
+		vars := j.variables(n)
+		var values []string
+		for _, variable := range jvmVariables {
+			values = append(values, vars.get(variable))
+		}
+		lists = append(lists, strings.Join(values, " "))
+	}
+	for _, text := range j.opaque {
+		lists = append(lists, literalFlag.FindAllString(shellComment.ReplaceAllString(text, ""), -1)...)
+	}
+	return lists
+}
+
+func maySetProperty(statement string) bool {
+	includes := strings.HasPrefix(statement, ". ") || strings.HasPrefix(statement, "source ")
+	return includes || serverProperty.MatchString(statement)
+}
+
+// assignments returns the assignments of a statement such as "A=1" or "export A=1".
+func assignments(stmt *syntax.Stmt) []*syntax.Assign {
+	switch cmd := stmt.Cmd.(type) {
+	case *syntax.DeclClause:
+		return cmd.Args
+	case *syntax.CallExpr:
+		if len(cmd.Args) == 0 {
+			return cmd.Assigns
+		}
+	}
+	return nil
+}
+
+// The shellVariables type holds the assignments of shell scripts, which override the environment.
+type shellVariables map[string]string
+
+func (v shellVariables) get(name string) string {
+	if value, ok := v[name]; ok {
+		return value
+	}
+	return os.Getenv(name)
+}
+
+// assign applies one assignment. It joins the elements of an array with spaces.
+func (v shellVariables) assign(a *syntax.Assign) error {
+	if a.Naked || a.Name == nil {
+		return nil
+	}
+	value, err := v.expand(a.Value)
+	if err != nil {
+		return fmt.Errorf("line %d: %w", a.Pos().Line(), err)
+	}
+	if a.Array != nil {
+		for _, element := range a.Array.Elems {
+			text, _ := v.expand(element.Value)
+			value += " " + text
+		}
+	}
+	if a.Append {
+		value = v.get(a.Name.Value) + value
+	}
+	v[a.Name.Value] = value
+	return nil
+}
+
+// expand returns the value of a word, and runs no command.
+func (v shellVariables) expand(word *syntax.Word) (value string, err error) {
+	defer func() {
+		if r := recover(); r != nil { // package expand panics on some expansions that it does not implement
+			err = fmt.Errorf("unsupported expansion: %v", r)
+		}
+	}()
+	return expand.Literal(&expand.Config{
+		Env: expand.FuncEnviron(v.get),
+		CmdSubst: func(w io.Writer, _ *syntax.CmdSubst) error {
+			_, err := io.WriteString(w, unevaluated)
+			return err
+		},
+		ProcSubst: func(*syntax.ProcSubst) (string, error) { return unevaluated, nil },
+	}, word)
+}
+
+// variableInFlag matches a relevant flag up to the first variable in its value, if that variable has
+// no default.
+var variableInFlag = regexp.MustCompile(serverProperty.String() + `[^\s$]*\$(\w+|\{\w+\})`)
+
+// emptyInFlags returns the empty variables that the relevant flags of an assignment use.
+func (v shellVariables) emptyInFlags(source string) (names []string) {
+	for _, match := range variableInFlag.FindAllStringSubmatch(source, -1) {
+		if name := strings.Trim(match[len(match)-1], "{}"); v.get(name) == "" {
+			names = append(names, name)
+		}
+	}
+	return names
+}
