@@ -130,7 +130,7 @@ func TestServerDoesNotStartWithoutARestrictionFromItsJVMFlags(t *testing.T) {
 		{"JVMFLAGS=-Dzookeeper." + enforce + "=true", "enforce.auth.schemes=ldap", enforce},
 		{"JVMFLAGS=-Dzookeeper." + enforce + "=$(cat on)", "enforce.auth.schemes=ip", enforce},
 		{"JVMFLAGS=-Dzookeeper.admin.needClientAuth=true", admin, "admin.needClientAuth"},
-		{"[ -f on ] && JVMFLAGS=-Dzookeeper.ssl.ocsp=true", secure, "ssl.ocsp"},
+		{"[ -f jaas.conf ] && JVMFLAGS=-Dzookeeper.ssl.ocsp=true", secure, "ssl.ocsp"},
 		{"if a; then ON=true; else ON=false; fi; JVMFLAGS=-Dzookeeper." + sasl + "=$ON", "", sasl},
 		{"F=" + require + "; a && JVMFLAGS=$F", "", sasl},
 		{"F=(-ea " + require + `); JVMFLAGS="${F[*]}"`, "", sasl},
@@ -163,6 +163,46 @@ func TestServerDoesNotStartWithoutARestrictionFromItsJVMFlags(t *testing.T) {
 		refused := strings.Contains(fmt.Sprint(err), "-Dzookeeper."+tt.missing+" restricts access")
 		if tt.missing == "" && err != nil || tt.missing != "" && !refused {
 			t.Errorf("%q: got %v", tt, err)
+		}
+	}
+}
+
+// Release 1.2.0 correctly serves without a restriction whose condition is false.
+func TestRestrictionBehindAFalseConditionDoesNotPreventTheStart(t *testing.T) {
+	t.Setenv("SASL", "")
+	t.Setenv("ZOOBINDIR", "")
+	for script, wantRefused := range map[string]bool{
+		`if [ "$SASL" = true ]; then REQUIRE; fi`:                  false,
+		`if [ $SASL = true ]; then REQUIRE; fi`:                    false,
+		`if [ "${SASL:-no}" != yes ]; then A=1; else REQUIRE; fi`:  false,
+		`if [[ $SASL == t* && -n $(id) ]]; then REQUIRE; fi`:       false,
+		`[ -f "$ZOOCFGDIR/missing.conf" ] && a && REQUIRE`:         false,
+		`test -z "$SASL" || { REQUIRE; }`:                          false,
+		`[ ! -f jaas.conf ] && REQUIRE`:                            false,
+		`: ${SASL:=false}; [ "$SASL" = true ] && REQUIRE`:          false,
+		`SASL=false; if $SASL; then REQUIRE; fi`:                   false,
+		`case "$SASL" in true|yes) REQUIRE;; *) A=1;; esac`:        false,
+		`[ -f missing ] && . ./missing; [ -n "$SASL" ] && REQUIRE`: false,
+		`[ "${SASL:-0}" -eq 1 -a -f jaas.conf ] && REQUIRE`:        false,
+		`[ -n "$SASL" -o -f jaas.conf ] && REQUIRE`:                true,
+		`B=${SASL:=true}; [ "$SASL" = true ] && REQUIRE`:           true,
+		`echo REQUIRE`: false,
+		`SASL=true; if [ "$SASL" = true ]; then REQUIRE; fi`:     true,
+		`if [ $SASL != true ]; then A=1; else REQUIRE; fi`:       true,
+		`if [ -n "$SASL" ]; then A=1; elif a; then REQUIRE; fi`:  true,
+		`a && SASL=true; B=$SASL; [[ $B = true ]] && REQUIRE`:    true,
+		`: ${SASL:=true}; [ "$SASL" = true ] && REQUIRE`:         true,
+		`SASL=$(cat on); [ "$SASL" = true ] && REQUIRE`:          true,
+		`. $(dirname $0)/vars; [ "$SASL" = true ] && REQUIRE`:    true,
+		`[ -f "$ZOOBINDIR/../conf/jaas.conf" ] && REQUIRE`:       true,
+		`f() { [ -n "$SASL" ] && REQUIRE; }; SASL=1; f`:          true,
+		`SASL=yes; case $SASL in no) ;; true|y*) REQUIRE;; esac`: true,
+		`if [ -n "$SASL" ]; then A=1; else eval "REQUIRE"; fi`:   true,
+	} {
+		inConfigDir(t, "java.env", strings.ReplaceAll(script, "REQUIRE", "JVMFLAGS=-Dzookeeper.sessionRequireClientSASLAuth=true"))
+		_, err := configure(t, "--config", "zoo.cfg")
+		if wantRefused && !strings.Contains(fmt.Sprint(err), "restricts access") || !wantRefused && err != nil {
+			t.Errorf("%s: got %v", script, err)
 		}
 	}
 }

@@ -26,12 +26,17 @@ const unevaluated = "$(…)"
 // The jvmScripts type holds what can be learned from those files without running a command.
 //
 // Only plain, top-level assignments take effect. The others, such as those behind a condition or in
-// an included file, are uncertain. They show which flags the server may be missing.
+// an included file, are uncertain. They show which flags the server may be missing. Assignments
+// behind a condition that is certainly false are left out.
 type jvmScripts struct {
 	dir         string
 	assignments []scriptAssignment
 	uncertain   int      // the number of uncertain assignments
 	opaque      []string // text that could not be evaluated at all
+
+	// hiddenState is true if a statement may have changed variables or the working directory in an
+	// unknown way. No condition can be decided then.
+	hiddenState bool
 }
 
 type scriptAssignment struct {
@@ -67,9 +72,7 @@ func (j *jvmScripts) read(path string) (unset []string, err error) {
 		source := text[stmt.Pos().Offset():stmt.End().Offset()]
 		list := assignments(stmt)
 		if len(list) == 0 {
-			if !j.addUncertain(stmt, true) {
-				j.opaque = append(j.opaque, source)
-			}
+			j.addUncertain(stmt, true)
 			if maySetProperty(source) {
 				err = fmt.Errorf("line %d is not a plain assignment", stmt.Pos().Line())
 			}
@@ -84,6 +87,7 @@ func (j *jvmScripts) read(path string) (unset []string, err error) {
 			j.assignments = append(j.assignments, scriptAssignment{Assign: a})
 			if failed := vars.assign(a); failed != nil {
 				j.opaque = append(j.opaque, source)
+				j.hiddenState = true
 				err = cmp.Or(err, failed)
 			}
 		}
@@ -102,39 +106,77 @@ func (j *jvmScripts) parse(path string) (text string, file *syntax.File, err err
 	file, err = syntax.NewParser().Parse(strings.NewReader(text), "")
 	if err != nil {
 		j.opaque = append(j.opaque, text)
+		j.hiddenState = true
 	}
 	return text, file, err
 }
 
 // addUncertain adds the assignments within a node, and optionally within the files that it includes.
-// It reports whether it found any.
-func (j *jvmScripts) addUncertain(node syntax.Node, followIncludes bool) bool {
-	before := j.uncertain
+// It skips the branches that a shell would certainly skip.
+func (j *jvmScripts) addUncertain(node syntax.Node, followIncludes bool) {
+	add := func(stmts ...*syntax.Stmt) {
+		for _, stmt := range stmts {
+			j.addUncertain(stmt, followIncludes)
+		}
+	}
 	syntax.Walk(node, func(node syntax.Node) bool {
 		switch n := node.(type) {
 		case *syntax.Assign:
 			j.uncertain++
 			j.assignments = append(j.assignments, scriptAssignment{n, j.uncertain})
-		case *syntax.CallExpr:
-			if followIncludes && len(n.Args) > 1 && (n.Args[0].Lit() == "." || n.Args[0].Lit() == "source") {
-				j.include(n.Args[1])
+		case *syntax.Stmt:
+			if call, ok := n.Cmd.(*syntax.CallExpr); ok && len(call.Args) > 0 {
+				j.addCommand(n, call.Args, followIncludes)
 			}
+		case *syntax.ParamExp:
+			if n.Param != nil && n.Exp != nil && (n.Exp.Op == syntax.AssignUnset || n.Exp.Op == syntax.AssignUnsetOrNull) {
+				j.addDefault(n)
+			}
+		case *syntax.ForClause, *syntax.WhileClause, *syntax.FuncDecl:
+			j.hiddenState = true // the body may run later or repeatedly, with other values
 		}
-		return true
+		return !j.addBranches(node, add)
 	})
-	return j.uncertain > before
 }
 
-// include adds the assignments of an included file as uncertain, if the file can be found.
-func (j *jvmScripts) include(word *syntax.Word) {
+// addDefault adds the assignment that ${NAME:=VALUE} makes.
+func (j *jvmScripts) addDefault(p *syntax.ParamExp) {
+	if j.variables(0).get(p.Param.Value) == "" {
+		j.addUncertain(&syntax.Assign{Name: p.Param, Value: p.Exp.Word}, false)
+	}
+}
+
+// addCommand records what a simple command may do to the flags.
+func (j *jvmScripts) addCommand(stmt *syntax.Stmt, args []*syntax.Word, followIncludes bool) {
+	switch args[0].Lit() {
+	case "echo", "[", "test":
+		return
+	case ".", "source":
+		if !followIncludes || len(args) < 2 || !j.include(args[1]) {
+			j.hiddenState = true
+		}
+	case "eval", "read", "unset", "cd":
+		j.hiddenState = true
+	}
+	var source strings.Builder
+	if err := syntax.NewPrinter().Print(&source, stmt); err == nil {
+		j.opaque = append(j.opaque, source.String())
+	}
+}
+
+// include adds the assignments of an included file as uncertain. It reports whether it could read
+// the file.
+func (j *jvmScripts) include(word *syntax.Word) bool {
 	path, _ := j.variables(j.uncertain).expand(word)
 	info, err := os.Stat(path)
 	if err != nil || !info.Mode().IsRegular() {
-		return
+		return false
 	}
-	if _, file, err := j.parse(path); err == nil {
+	_, file, err := j.parse(path)
+	if err == nil {
 		j.addUncertain(file, false) // deeper includes lead to general files such as shell completions
 	}
+	return err == nil
 }
 
 // variables returns the variables as they would be if the first n uncertain assignments ran too.
@@ -222,20 +264,25 @@ func (v shellVariables) assign(a *syntax.Assign) error {
 }
 
 // expand returns the value of a word, and runs no command.
-func (v shellVariables) expand(word *syntax.Word) (value string, err error) {
+func (v shellVariables) expand(word *syntax.Word) (string, error) {
+	return expandWith(v, func(cfg *expand.Config) (string, error) { return expand.Literal(cfg, word) })
+}
+
+// expandWith calls a function of package expand with the given variables, and runs no command.
+func expandWith[T any](v shellVariables, f func(*expand.Config) (T, error)) (value T, err error) {
 	defer func() {
 		if r := recover(); r != nil { // package expand panics on some expansions that it does not implement
 			err = fmt.Errorf("unsupported expansion: %v", r)
 		}
 	}()
-	return expand.Literal(&expand.Config{
+	return f(&expand.Config{
 		Env: expand.FuncEnviron(v.get),
 		CmdSubst: func(w io.Writer, _ *syntax.CmdSubst) error {
 			_, err := io.WriteString(w, unevaluated)
 			return err
 		},
 		ProcSubst: func(*syntax.ProcSubst) (string, error) { return unevaluated, nil },
-	}, word)
+	})
 }
 
 // variableInFlag matches a relevant flag up to the first variable in its value, if that variable has
