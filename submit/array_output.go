@@ -412,3 +412,50 @@ func (a *Array) lastFailures(ctx context.Context, progress *array.Progress) (map
 	}
 	return last, err
 }
+
+// A LiveQuery selects one stream of an element's running attempt. [Array.RunningElements] provides the
+// worker and the attempt.
+type LiveQuery struct {
+	Position int
+	Worker   string // worker instance
+	Attempt  int
+	Stream   Stream
+	From     int64 // the offset of the first byte
+	Follow   bool  // continue until the attempt ends
+}
+
+// LiveOutput passes a running element's output to the callback, in pieces with their offsets. It skips
+// bytes that the worker has discarded. It returns false if the worker does not serve the attempt.
+// The output may lack its end, which [Array.Outputs] returns once the element has finished.
+func (a *Array) LiveOutput(ctx context.Context, q LiveQuery, read func(offset int64, data []byte) error) (found bool, err error) {
+	workers, err := a.reachableWorkers(ctx)
+	i := slices.IndexFunc(workers, func(at location) bool { return at.instance == q.Worker })
+	if err != nil || i < 0 {
+		return false, err
+	}
+	path := output.Path(task.ID(fmt.Sprintf("%s.%d", a.id, q.Position)), q.Attempt, q.Stream)
+	if q.Follow {
+		path += output.UntilItEnds
+	}
+	out := &output.Copy{To: &pieceWriter{read: read}, From: q.From}
+	err = a.c.outputs.Fetch(ctx, workers[i].Place, path, out)
+	if errors.Is(err, output.ErrNotKept) {
+		return false, nil
+	}
+	return true, cmp.Or(out.Err, err)
+}
+
+// A pieceWriter passes each write of an [output.Copy] to a function, with its offset.
+type pieceWriter struct {
+	read   func(offset int64, data []byte) error
+	offset int64
+}
+
+func (w *pieceWriter) SetOffset(offset int64) { w.offset = offset }
+
+func (w *pieceWriter) Write(data []byte) (int, error) {
+	if err := w.read(w.offset, data); err != nil {
+		return 0, err
+	}
+	return len(data), nil
+}

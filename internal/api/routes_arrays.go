@@ -46,6 +46,10 @@ var (
 		Name: "readElementOutputs", Method: "POST", Path: "/v1/tasks/{id}/elements/outputs", Role: auth.User, Own: true, MaxBody: MaxBatchBody,
 		Summary: "Stream the output of elements, in order",
 	}
+	ReadLiveOutput = Stream[LiveQuery, LivePiece, LiveEnd]{
+		Name: "readLiveOutput", Method: "GET", Path: "/v1/tasks/{id}/elements/live", Role: auth.User, Own: true, Audience: ForCLI,
+		Summary: "Stream the output of a running element",
+	}
 	FollowElements = Stream[FollowQuery, FinishedElements, Outcome]{
 		Name: "followElements", Method: "GET", Path: "/v1/tasks/{id}/elements/follow", Role: auth.Viewer,
 		Summary: "Stream the positions of elements as they finish, and then the array's outcome",
@@ -154,6 +158,28 @@ type ElementLogEntry struct {
 type MissingOutputs struct {
 	Missing Positions `json:"missing"` // The positions of the elements whose output no worker provided.
 	Cause   *Problem  `json:"cause,omitempty" doc:"Set if a worker could not be queried."`
+}
+
+// A LiveQuery selects one stream of an element's running attempt.
+type LiveQuery struct {
+	RefQuery
+	Position int           `query:"position" doc:"The position of the element, starting at 0."`
+	Worker   string        `query:"worker" doc:"The worker instance that runs the element."`
+	Attempt  int           `query:"attempt" doc:"The attempt number in the element's progress."`
+	Stream   submit.Stream `query:"stream" doc:"Either stdout or stderr. Default: stdout."`
+	From     int           `query:"from" doc:"The offset of the first byte."`
+	Follow   bool          `query:"follow" doc:"Continue until the attempt ends."`
+}
+
+// A LivePiece is a piece of a running element's output.
+type LivePiece struct {
+	Offset int64  `json:"offset" doc:"The offset of the data in the stream. A gap means that the worker has discarded output."`
+	Data   []byte `json:"data" doc:"The next piece of output."`
+}
+
+// A LiveEnd ends the output of a running element.
+type LiveEnd struct {
+	Found bool `json:"found" doc:"False if the worker does not serve the attempt."`
 }
 
 // A FollowQuery selects the order in which finished elements are reported.

@@ -359,6 +359,15 @@ func (d Direct) ElementOutputs(ctx context.Context, s Selection, read func(e Ele
 	return MergeRanges(missing), err
 }
 
+// LiveOutput reads the output of a running element; see [submit.Array.LiveOutput]. [Direct.Elements]
+// provides the worker and the attempt. The selection only identifies the array.
+func (d Direct) LiveOutput(ctx context.Context, s Selection, q submit.LiveQuery, read func(offset int64, data []byte) error) (found bool, err error) {
+	if err := d.open(ctx, &s); err != nil {
+		return false, err
+	}
+	return s.array.LiveOutput(ctx, q, read)
+}
+
 // FollowElements waits for the whole array. It passes each element to the callback once, as soon as
 // the element has finished. If the ordered parameter is true, an element is delayed until all
 // earlier elements have finished.

@@ -112,6 +112,7 @@ type Arrays interface {
 	ElementRows(ctx context.Context, s Selection, read func(submit.Row) error) error
 	MergedResults(ctx context.Context, s Selection, read func(ElementResult) error) error
 	ElementOutputs(ctx context.Context, s Selection, read func(e ElementOutput, stdout, stderr io.Reader) error) (missing []array.Range, err error)
+	LiveOutput(ctx context.Context, s Selection, q submit.LiveQuery, read func(offset int64, data []byte) error) (found bool, err error)
 	FollowElements(ctx context.Context, s Selection, ordered bool, finished func(Selection) error) (submit.Result, error)
 	WaitElements(ctx context.Context, s Selection, finished func([]Span) error) error
 	CancelElements(ctx context.Context, s Selection, report func(name string, err error) error) error

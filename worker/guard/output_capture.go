@@ -19,6 +19,10 @@ const tailBytes = 16 << 10
 // ShortOutput is the number of trailing bytes of each stream that an [End] is guaranteed to hold.
 const ShortOutput = tailBytes / 2
 
+// spillDelay is how long a short output stays only in memory. After that, it is also written to its
+// file, from which clients can read it while the command runs.
+const spillDelay = time.Second
+
 // stream copies a command's stdout or stderr to a file. The file is created on the first write,
 // because most commands print nothing.
 //
@@ -37,13 +41,14 @@ type stream struct {
 	pipe    atomic.Pointer[os.File] // wraps fd once copyOut has to wait for data
 
 	// The fields below are owned by copyOut until it returns.
-	mask   *mask.Stream // nil if the command has no secrets
-	masked []byte       // a reusable buffer for the masked data
-	short  bool         // all data so far is in the tail buffer, and no file exists
-	file   *os.File
-	bytes  int64
-	tail   []byte // at least the last tailBytes bytes of the stream
-	fault  string
+	mask    *mask.Stream // nil if the command has no secrets
+	masked  []byte       // a reusable buffer for the masked data
+	short   bool         // all data so far is in the tail buffer, and no file exists
+	spilled bool         // the file only serves clients while the command runs, unless it outgrows ShortOutput
+	file    *os.File
+	bytes   int64
+	tail    []byte // at least the last tailBytes bytes of the stream
+	fault   string
 }
 
 var streamBuffers = sync.Pool{New: func() any { return new([64 << 10]byte) }}
@@ -63,6 +68,9 @@ func (s *stream) copyOut() {
 		return
 	}
 	pipe := os.NewFile(uintptr(s.fd), "pipe")
+	if s.short {
+		_ = pipe.SetReadDeadline(time.Now().Add(spillDelay))
+	}
 	s.pipe.Store(pipe)
 	if s.expired.Load() { // stream.expire was called before the pipe was stored, so it could not set a deadline.
 		return
@@ -72,7 +80,26 @@ func (s *stream) copyOut() {
 		s.fault = err.Error()
 		return
 	}
-	_ = conn.Read(func(uintptr) bool { return s.copyAvailable() })
+	read := func(uintptr) bool { return s.copyAvailable() }
+	if !errors.Is(conn.Read(read), os.ErrDeadlineExceeded) {
+		return
+	}
+	// The deadline is cleared first, so that a concurrent stream.expire either is seen or sets it again.
+	_ = pipe.SetReadDeadline(time.Time{})
+	if !s.expired.Load() {
+		s.spill()
+		_ = conn.Read(read)
+	}
+}
+
+// spill writes a short output to its file, and makes later data follow immediately.
+func (s *stream) spill() {
+	if !s.short {
+		return
+	}
+	held := s.tail
+	s.short, s.spilled, s.tail, s.bytes = false, true, nil, 0
+	s.keep(held)
 }
 
 // copyAvailable reads until the pipe is empty, and reports whether it reached EOF. It holds a
@@ -159,13 +186,19 @@ func (s *stream) close() {
 		_ = syscall.Close(s.fd)
 	}
 	s.quota.remove(s)
-	if s.file == nil {
-		return
+	hasFile := s.file != nil
+	if hasFile {
+		if err := s.file.Close(); err != nil && s.fault == "" {
+			s.fault = err.Error()
+		}
+		s.file = nil
 	}
-	if err := s.file.Close(); err != nil && s.fault == "" {
-		s.fault = err.Error()
+	if s.spilled && s.bytes <= ShortOutput { // The tail holds everything.
+		s.fault = ""
+		if hasFile {
+			_ = os.Remove(s.path)
+		}
 	}
-	s.file = nil
 }
 
 // output returns the stream's summary. It must be called after copyOut has returned.

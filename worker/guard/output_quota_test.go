@@ -135,3 +135,23 @@ func TestCommandExitDoesNotWaitForFollower(t *testing.T) {
 		t.Errorf("kept from %d to %d: %s", start, p.written.Load(), p.fault)
 	}
 }
+
+func TestSpilledOutputKeepsItsFileOnlyIfLong(t *testing.T) {
+	for _, more := range []int{1, ShortOutput} {
+		s := newStream(-1, filepath.Join(t.TempDir(), "stdout"), Request{Limit: mib, Short: true}, &quota{})
+		want := append([]byte("early"), bytes.Repeat([]byte("x"), more)...)
+		s.keep(want[:5])
+		s.spill()
+		s.keep(want[5:])
+		if got, err := os.ReadFile(s.path); !bytes.Equal(got, want) {
+			t.Errorf("the running command's file has %d bytes, %v, want %d bytes", len(got), err, len(want))
+		}
+		s.close()
+		if _, err := os.Stat(s.path); (err == nil) != (len(want) > ShortOutput) {
+			t.Errorf("after %d bytes, Stat returns %v", len(want), err)
+		}
+		if got := s.output(); got.Bytes != int64(len(want)) || !bytes.Equal(got.Tail, want) {
+			t.Errorf("the tail has %d of %d bytes, want %d", len(got.Tail), got.Bytes, len(want))
+		}
+	}
+}

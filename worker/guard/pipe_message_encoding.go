@@ -27,7 +27,7 @@ type Request struct {
 	// exhausted.
 	Total, Share int64
 
-	// Short, if true, skips creating a file for a stream of at most [ShortOutput] bytes. The
+	// Short, if true, leaves no file for a stream of at most [ShortOutput] bytes. The
 	// command's [End] holds such a stream completely.
 	Short bool
 

@@ -48,6 +48,19 @@ func (c *Client) ElementOutputs(ctx context.Context, s ops.Selection, read func(
 	return append(skipped, end.Missing.Ranges()...), end.Cause.Err()
 }
 
+// LiveOutput implements [ops.Arrays]. A broken stream resumes after the last piece.
+func (c *Client) LiveOutput(ctx context.Context, s ops.Selection, q submit.LiveQuery, read func(offset int64, data []byte) error) (found bool, err error) {
+	in := api.LiveQuery{
+		RefQuery: api.NewRefQuery(s.Ref), Position: q.Position, Worker: q.Worker, Attempt: q.Attempt,
+		Stream: q.Stream, From: int(q.From), Follow: q.Follow,
+	}
+	end, err := stream(ctx, c, api.ReadLiveOutput, func() api.LiveQuery { return in }, func(p api.LivePiece) error {
+		in.From = int(p.Offset) + len(p.Data)
+		return read(p.Offset, p.Data)
+	})
+	return end.Found, err
+}
+
 // An elementLog reads the frames of element outputs with one frame of lookahead.
 type elementLog struct {
 	frames *frameReader[api.ElementLogEntry, api.MissingOutputs]

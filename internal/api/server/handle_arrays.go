@@ -53,6 +53,7 @@ func (s *Server) routeArrays() {
 	})
 	handleStream(s, api.ReadElementResults, (*call).readElementResults)
 	handleStream(s, api.ReadElementOutputs, (*call).readElementOutputs)
+	handleStream(s, api.ReadLiveOutput, (*call).readLiveOutput)
 	handleStream(s, api.FollowElements, (*call).followElements)
 	handleStream(s, api.WaitElements, (*call).waitElements)
 	handleStream(s, api.CancelElements, (*call).cancelElements)
@@ -185,6 +186,27 @@ func (c *call) readElementOutputs(ctx context.Context, in api.ElementReadQuery, 
 		missing, err = append(missing, gaps...), cmp.Or(err, cause)
 	}
 	return api.MissingOutputs{Missing: api.NewPositions(missing), Cause: api.NewProblem(err)}, ctx.Err()
+}
+
+func (c *call) readLiveOutput(ctx context.Context, in api.LiveQuery, send func(api.LivePiece) error) (end api.LiveEnd, err error) {
+	if err := checkStream(in.Stream); err != nil {
+		return end, err
+	}
+	if in.Position < 0 || in.Attempt < 0 || in.From < 0 {
+		return end, invalidf("position, attempt and from must not be negative")
+	}
+	s, err := c.queue.OpenArray(ctx, in.Ref())
+	if err != nil {
+		return end, err
+	}
+	q := submit.LiveQuery{
+		Position: in.Position, Worker: in.Worker, Attempt: in.Attempt,
+		Stream: cmp.Or(in.Stream, submit.Stdout), From: int64(in.From), Follow: in.Follow,
+	}
+	end.Found, err = c.queue.LiveOutput(ctx, s, q, func(offset int64, data []byte) error {
+		return send(api.LivePiece{Offset: offset, Data: data})
+	})
+	return end, err
 }
 
 func (c *call) followElements(ctx context.Context, in api.FollowQuery, send func(api.FinishedElements) error) (api.Outcome, error) {

@@ -303,6 +303,15 @@ export interface Limits {
   "limits": Array<OpsLimit> | null;
 }
 
+export interface LiveEnd {
+  "found": boolean;
+}
+
+export interface LivePiece {
+  "data": string | null;
+  "offset": number;
+}
+
 export interface LogEnd {
   "lost"?: Problem;
   "outcome"?: Outcome;

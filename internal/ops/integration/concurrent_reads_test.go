@@ -248,6 +248,9 @@ var reads = map[string]read{
 		missing, err := q.ElementOutputs(ctx, s, func(ops.ElementOutput, io.Reader, io.Reader) error { n++; return nil })
 		return n + ops.Count(missing), err
 	}),
+	"LiveOutput": selecting(func(ctx context.Context, q ops.Queue, s ops.Selection) (any, error) {
+		return q.LiveOutput(ctx, s, submit.LiveQuery{Worker: "gone", Attempt: 1, Stream: submit.Stdout}, func(int64, []byte) error { return nil })
+	}),
 	"ElementFiles": selecting(func(ctx context.Context, q ops.Queue, s ops.Selection) (any, error) {
 		n := 0
 		err := q.ElementFiles(ctx, s, ops.FileOptions{}, func(submit.File, io.Reader) error { n++; return nil })

@@ -108,7 +108,7 @@ func TLSHint(err error) string {
 // RejectedHint returns the remedy for a server that closes a plaintext connection.
 func RejectedHint() string {
 	if path := access.Hidden(); path != "" {
-		return fmt.Sprintf(`the server requires an access file, and you cannot read %s; use sudo, or get your own file from "mw access issue --role client"`, path)
+		return fmt.Sprintf(`the server requires an access file, and you cannot read %s; use sudo, or ask an administrator for a token from "mw token create", and run "mw login"`, path)
 	}
 	return `the server closed the connection: it is not ready, it is the "mw dev" of another account, or it requires an access file (see "mw access --help"); run "mw doctor" for a diagnosis`
 }

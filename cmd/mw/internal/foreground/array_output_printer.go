@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
+	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/sys/dirid"
@@ -48,9 +49,12 @@ type ElementPrinter struct {
 	partial  int           // number of elements with incomplete output
 	warnings int           // number of elements with a warning
 	Named    int           // number of failed elements reported so far
+	Files    int           // number of files that the printed elements have left
 	warned   bool          // an unreachable worker has been reported
 
 	unshared map[string]int // number of elements by host, for hosts with another working directory
+
+	live *liveElement // set by Stream
 }
 
 // A Recorder is called for each element, and must call print once.
@@ -150,6 +154,9 @@ func (p *ElementPrinter) Print(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+	if errors.Is(err, api.ErrForbidden) { // The output is not missing, and a retry cannot help.
+		return err
+	}
 	p.missing = append(p.missing, missing...)
 	if err != nil && !p.warned {
 		p.warned = true
@@ -195,7 +202,9 @@ func (p *ElementPrinter) printOne(ctx context.Context, e ops.ElementOutput, stdo
 		value = console.Abbreviate(text, 400)
 	}
 	to, errs := p.Stdout, p.Stderr
-	if p.Tag {
+	if p.live != nil {
+		to, errs = p.live.resume(e)
+	} else if p.Tag {
 		to, errs = &tagger{w: to, tag: value + "\t"}, &tagger{w: errs, tag: value + "\t"}
 	}
 	var written int64
@@ -216,7 +225,12 @@ func (p *ElementPrinter) printOne(ctx context.Context, e ops.ElementOutput, stdo
 			}
 		}
 	}
-	if e.Gone > 0 || written < e.StdoutBytes+e.StderrBytes {
+	isWhole := e.Gone == 0 && written >= e.StdoutBytes+e.StderrBytes
+	if isWhole && p.live != nil && p.live.rewindIfDifferent() {
+		return nil
+	}
+	p.Files += e.Files
+	if !isWhole {
 		p.partial++
 	}
 	if e.Warning != "" && !p.countUnshared(e.Warning) {

@@ -86,6 +86,19 @@ func pathHint(spec task.Spec) string {
 	return fmt.Sprintf("hint: to run a program in the current directory, use ./%s", console.Abbreviate(word, 60))
 }
 
+// inputHint explains why a local data file was run as the program, as happens with "--input *.log". It
+// returns "" for any other program.
+func inputHint(spec task.Spec) string {
+	word, _, _ := strings.Cut(spec.Shell, " ")
+	if len(spec.Argv) > 0 {
+		word = spec.Argv[0]
+	}
+	if info, err := os.Stat(word); err != nil || !info.Mode().IsRegular() || info.Mode()&0o111 != 0 {
+		return ""
+	}
+	return fmt.Sprintf("hint: %s is not a program; --input takes one path, so repeat it for each file, or name their directory", console.Abbreviate(word, 60))
+}
+
 // lineEndingHint explains why a local script with Windows line endings is "not found": the carriage return
 // becomes part of the interpreter's name. It returns "" in all other cases.
 func lineEndingHint(spec task.Spec, code int) string {
@@ -120,6 +133,9 @@ func WorkdirHint(spec task.Spec, code int) string {
 	}
 	if dir, err := os.Getwd(); err == nil && spec.Dir == dir && code == cmdline.ExitNotFound {
 		return pathHint(spec)
+	}
+	if spec.Inputs != nil && code == cmdline.ExitNotFound {
+		return inputHint(spec)
 	}
 	if spec.Dir != "" || spec.Inputs != nil || code < 1 || code > cmdline.ExitNotFound || code == cmdline.ExitTimedOut || code == cmdline.ExitFailed {
 		return ""

@@ -121,6 +121,9 @@ func runEach(c *cli.Context) error {
 	})
 	if errors.Is(err, values.ErrNone) {
 		console.Notef("%v, so there is nothing to run", err)
+		if !namesValues(c, inputs) && slices.ContainsFunc(c.Args().Slice(), resemblesSeparator) {
+			console.Notef("warning: the values were read from stdin; to list them on the command line, put them after a separate, unquoted :::")
+		}
 		return nil
 	}
 	if c.Context.Err() != nil {
@@ -282,6 +285,12 @@ func parseEach(c *cli.Context, argv []string) (spec task.Spec, inputs []values.I
 		spec.Dir, err = os.Getwd()
 	}
 	return spec, inputs, err
+}
+
+// resemblesSeparator reports whether a word of the command may be a mistyped or quoted ":::". Such a
+// word can also be an argument, as in "grep ::", so it is not an error.
+func resemblesSeparator(word string) bool {
+	return strings.Contains(word, ":::") || slices.Contains(strings.Fields(word), "::")
 }
 
 // namesValues reports whether the command line has any values, or names a file with values.

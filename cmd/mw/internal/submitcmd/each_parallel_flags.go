@@ -204,7 +204,7 @@ func readPacing(c *cli.Context, a *task.Array) error {
 		a.MaxFails, a.FinishRunning = halt.MaxFails(a.Count), halt.Soon
 	}
 	if slices.ContainsFunc(strings.Fields(unbufferedFlags), c.Bool) {
-		console.Notef("warning: each element's output is printed in one piece when the element finishes")
+		console.Notef(`warning: each element's output is printed in one piece when the element finishes; "mw logs --follow ID.NUMBER" streams one element`)
 	}
 	return nil
 }

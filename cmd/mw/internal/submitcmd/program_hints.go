@@ -65,7 +65,7 @@ var valuePlaceholder = lazyregexp.New(`\{(\.|/|//|/\.)?\}`)
 
 // warnUnreplacedPlaceholders warns about placeholders outside of an array's command.
 func warnUnreplacedPlaceholders(c *cli.Context) {
-	for _, flag := range []string{"on-success", "on-failure", "dir"} {
+	for _, flag := range []string{"on-success", "on-failure", "dir", "fetch"} {
 		if found := valuePlaceholder().FindString(c.String(flag)); found != "" {
 			noteOnce("warning: %s is not replaced in --%s, which applies to the whole array", found, flag)
 		}

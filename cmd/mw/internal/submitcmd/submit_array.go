@@ -159,9 +159,20 @@ func attachArray(c *cli.Context, client ops.Queue, signals chan os.Signal, a ops
 		hide()
 		if text := arraySummary(r, time.Since(began)); text != "" && (err == nil || errors.Is(err, foreground.ErrIncomplete)) {
 			console.Notef("%s", text)
+			noteArrayFiles(r, p.Files, canceller.FetchDir)
 		}
 		return r, err
 	})
+}
+
+// noteArrayFiles names the command that downloads the files which --fetch does not download.
+func noteArrayFiles(r submit.Result, files int, fetchDir string) {
+	switch id := r.ID.Short(); {
+	case fetchDir == "" && files > 0:
+		console.Notef("%s kept: mw files %s", view.FileCountText(files), id)
+	case fetchDir != "" && array.ParseCounts(r.Last.Elements).Failures() > 0:
+		console.Notef("hint: mw resume downloads nothing; when its elements have finished, run: mw files --with-retries --overwrite -C %s %s", shellQuote(fetchDir), id)
+	}
 }
 
 // arraySummary returns the line that is printed when an array finishes. It returns "" if no element

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -106,6 +108,34 @@ func (e elementSelection) logs(c *cli.Context, out *logOutput) error {
 		return err
 	}
 	return p.ReportMissing()
+}
+
+// namesOneElement reports whether the arguments are the number of a single element, such as 42.7.
+func namesOneElement(args []string) bool {
+	s, err := array.ParseSelection(args[0])
+	return len(args) == 1 && err == nil && s.State == "" && s.First == s.Last
+}
+
+// singleLogs is like logs for one element, but also prints the output of its running attempt.
+func (e elementSelection) singleLogs(c *cli.Context, out *logOutput) error {
+	unfinished, err := e.client.Select(c.Context, e.ID, array.Selection{Task: e.ID, State: submit.StateWaiting})
+	if err != nil && !errors.Is(err, ops.ErrNoElements) {
+		return err
+	}
+	if len(retries.Intersect(unfinished.Ranges, e.Ranges)) == 0 {
+		return e.logs(c, out)
+	}
+	p := e.printer(c, out)
+	switch {
+	case !c.Bool("follow"):
+		return p.Peek(c.Context)
+	case !c.Bool("both"):
+		return p.Stream(c.Context)
+	}
+	return console.WithMergedLineWriters(p.Stdout, p.Stderr, func(stdout, stderr io.Writer) error {
+		p.Stdout, p.Stderr = stdout, stderr
+		return p.Stream(c.Context)
+	})
 }
 
 // cancel cancels the selected elements that have not finished.

@@ -33,6 +33,9 @@ instead, or --both to print both streams. For a running task, it prints the
 output so far. With --follow, it streams the output of every attempt until the
 task finishes.
 
+One element of a job array, such as 42.7, is printed likewise. For a whole array
+or several elements, each output is printed only after its attempt has finished.
+
 The output is fetched from the worker that ran the task. By default, a worker
 keeps up to 1 GiB of output for one day. The last 16 KiB are also stored with
 the task. If part of the output is no longer available, mw logs reports that on
@@ -71,7 +74,12 @@ Examples:
 				return cmdline.Usagef(c, "--both cannot be combined with --stderr")
 			}
 			return sel.run(c, func(e elementSelection) error {
-				return printLogs(c, func(out *logOutput) error { return e.logs(c, out) })
+				return printLogs(c, func(out *logOutput) error {
+					if namesOneElement(c.Args().Slice()) {
+						return e.singleLogs(c, out)
+					}
+					return e.logs(c, out)
+				})
 			}, func(client ops.Queue, selected selection) error {
 				show := func(id task.ID) error {
 					return printLogs(c, func(out *logOutput) error {
