@@ -103,6 +103,7 @@ func TestMetricsCountAttempts(t *testing.T) {
 		`mw_tasks_ended_total{queue="night",name="report",status="failed"} 1`,
 		`mw_task_retries_total{queue="night",name="report",outcome="failed"} 1`,
 		`mw_tasks_ended_total{queue="default",name="",status="done"} 1`,
+		`mw_task_warnings_total{queue="night",name="report"} 0`,
 		`mw_task_duration_seconds_count{queue="night",name="report"} 2`,
 		`mw_task_wait_seconds_bucket{queue="night",name="report",le="10"} 0`,
 		`mw_task_wait_seconds_bucket{queue="night",name="report",le="60"} 2`,

@@ -28,6 +28,7 @@ type stats struct {
 type taskStats struct {
 	ended    map[task.Status]int
 	retried  map[task.Outcome]int // number of attempts that led to a retry, by outcome
+	warned   int                  // number of finished attempts that have a warning
 	waited   metrics.Histogram
 	duration metrics.Histogram
 	live     map[*progress.Attempt]struct{} // running attempts
@@ -98,6 +99,9 @@ func (t *stats) observeEnd(s *task.Spec, r *task.Attempt, status task.Status) {
 	} else if r.Awaits == "" {
 		of.retried[r.Outcome]++
 	}
+	if r.Warning != "" {
+		of.warned++
+	}
 	if !r.Started.IsZero() {
 		of.duration.Add(r.Ended.Sub(r.Started))
 	}
@@ -151,6 +155,10 @@ func (t *stats) write(p *metrics.Page) {
 		for _, outcome := range slices.Sorted(maps.Keys(n.retried)) {
 			p.Value(float64(n.retried[outcome]), "queue", of.Queue, "name", of.Name, "outcome", string(outcome))
 		}
+	}
+	p.Metric("mw_task_warnings_total", metrics.Counter, "Finished attempts of tasks and array elements that have a warning.")
+	for of, n := range t.tasks.All() {
+		p.Value(float64(n.warned), "queue", of.Queue, "name", of.Name)
 	}
 	p.Metric("mw_task_wait_seconds", metrics.HistogramKind, "Time from when a task or array element became ready to its first attempt. Accurate to one second.")
 	for of, n := range t.tasks.All() {

@@ -56,6 +56,7 @@ type Service struct {
 	sealKey  seal.KeyCache
 	retries  lookup.Finder
 	payloads payloadCache
+	warnings warningCounts
 
 	registering chan struct{} // capacity 1; a lock that keeps concurrent registrations within the limits
 }

@@ -184,6 +184,7 @@ func (w *Worker) commit(ctx context.Context, todo []*report) (stale []string, er
 			stale = append(stale, tasks[i].String())
 		}
 	}
+	w.warnings.add(todo, stale)
 	return stale, w.parkReports(ctx, blocked)
 }
 

@@ -16,7 +16,6 @@ import (
 	"github.com/mwqueue/mw/internal/data/dependency"
 	"github.com/mwqueue/mw/internal/data/spool"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
-	"github.com/mwqueue/mw/metrics"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -211,13 +210,4 @@ func (j *job) hasResources() bool { return len(j.spec.Needs) > 0 || j.spec.Exclu
 // hasHeldElements reports whether the worker has received any unreported element of the job's range.
 func (j *job) hasHeldElements() bool {
 	return j.elements != nil && slices.ContainsFunc(j.elements.elements, func(e elementInfo) bool { return e.held })
-}
-
-// WriteMetrics writes the size of the spool.
-func (s *Service) WriteMetrics(p *metrics.Page) {
-	backlog := s.store.spool.State()
-	p.Metric("mw_master_spool_blobs", metrics.Gauge, "Blobs of remote workers that wait on the master's disk for their upload.")
-	p.Value(float64(backlog.Blobs))
-	p.Metric("mw_master_spool_bytes", metrics.Gauge, "Disk space of the master's spool. The limit is 1 GiB.")
-	p.Value(float64(backlog.Bytes))
 }

@@ -1,10 +1,14 @@
 package server
 
 import (
+	"context"
+	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/metrics"
 )
 
 func TestLongRemoteMaskingIsRecordedWithoutStore(t *testing.T) {
@@ -17,6 +21,11 @@ func TestLongRemoteMaskingIsRecordedWithoutStore(t *testing.T) {
 	w.report(w.next(), `"outcome":"done","stdout":"postgres"`)
 	if r := must(c.Wait(t.Context(), ops.Ref{ID: id})); r.Last.Warning != attempts.MaskedStdoutWarning {
 		t.Errorf("the warning is %q for the output %q", r.Last.Warning, r.Last.Stdout)
+	}
+	page := httptest.NewRecorder()
+	metrics.Handler(func(_ context.Context, p *metrics.Page) { f.server.WriteMetrics(p) }).ServeHTTP(page, httptest.NewRequest("GET", "/", nil))
+	if !strings.Contains(page.Body.String(), `mw_task_warnings_total{queue="default",name=""} 1`+"\n") {
+		t.Errorf("the metrics do not count the warning:\n%s", page.Body)
 	}
 
 	id = f.submit("alice", `{"handler":"remote","secret":{"KEY":"KEY"},"values":["postgres_orders","users"]}`)
