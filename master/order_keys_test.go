@@ -64,6 +64,44 @@ func TestOrderKeySurvivesFailoverAndRetention(t *testing.T) {
 	}
 }
 
+func TestScheduledRunsCreateTheirStepsInOrder(t *testing.T) {
+	for name, hasStandby := range map[string]bool{"standby": true, "cold start": false} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(q *cluster, _ *faultyLink) {
+				m := q.master(inMemory)
+				q.leads(m)
+				run := task.Spec{Schedule: "s", ScheduledAt: time.Now(), Workflow: &task.Workflow{Plan: []task.Step{
+					{Name: "extract", Spec: task.Spec{Shell: "true"}},
+					{Name: "load", Spec: task.Spec{Shell: "true", OrderKey: "k"}, After: []task.StepAfter{{Step: 0}}},
+				}}}
+				held := run
+				held.Held, run.Delay = true, task.Duration(10*time.Second)
+				q.submit(1, string(held.WithRequires().Encode())) // must not hold back the other runs
+				runs := q.submit(20, string(run.WithRequires().Encode()))
+				if hasStandby {
+					q.master(inMemory)
+					time.Sleep(5 * time.Second)
+					m.stop()
+				} else {
+					m.stop()
+					time.Sleep(time.Minute)
+					q.master(inMemory)
+				}
+
+				q.children(task.TasksPath, 1+3*len(runs))
+				for i := range 2 * len(runs) {
+					id := task.Seq(1 + len(runs) + i).TaskID()
+					data, _, err := q.s.Get(q.t.Context(), task.Path(id))
+					q.must(err)
+					if step, _ := task.ParseSpec(data); step.StepOf != runs[i/2] {
+						q.t.Fatalf("%s is a step of %s, want %s", id, step.StepOf, runs[i/2])
+					}
+				}
+			})
+		})
+	}
+}
+
 func TestLongOnlyAPreventedScheduledStepBlocksAfterAFailover(t *testing.T) {
 	extract, transform, load := task.Seq(1).TaskID(), task.Seq(2).TaskID(), task.Seq(3).TaskID()
 	fail := func(q *cluster, w *fakeWorker) {

@@ -91,7 +91,11 @@ func (j jobRunner) advance(ctx context.Context, job board.Job) (board.JobResult,
 		if err != nil {
 			return ending(task.StatusFailed, "%v", err), nil
 		}
-		return j.supervise(ctx, job, spec, m, laterOf(manifest.Stat.Ctime, spec.Starts(data.Stat.Ctime)))
+		ready := laterOf(manifest.Stat.Ctime, spec.Starts(data.Stat.Ctime))
+		return j.supervise(ctx, job, spec, m, ready, spec.Expires(data.Stat.Ctime))
+	case job.Stop == task.StatusExpired && job.KeepsOrder:
+		// The steps are cancelled without starting. They block their order keys until the run is repaired.
+		return j.createSteps(ctx, job, spec)
 	case job.Stop != "":
 		return ending(job.Stop, ""), nil
 	case job.Held:

@@ -15,7 +15,8 @@ import (
 
 // supervise returns the tasks that a workflow must wait for, or else its final state. It applies the workflow's
 // timeout and its finally steps. The ready parameter is the time at which the steps existed and the workflow's start time had come.
-func (j jobRunner) supervise(ctx context.Context, job board.Job, spec task.Spec, m workflow.Manifest, ready time.Time) (board.JobResult, error) {
+// The expires parameter is the zero time if the workflow never expires.
+func (j jobRunner) supervise(ctx context.Context, job board.Job, spec task.Spec, m workflow.Manifest, ready, expires time.Time) (board.JobResult, error) {
 	result, steps, succeeded, err := j.examineSteps(ctx, job, m)
 	result.HasAlert = spec.OnFailure != nil
 	switch {
@@ -35,7 +36,8 @@ func (j jobRunner) supervise(ctx context.Context, job board.Job, spec task.Spec,
 	if err != nil {
 		return result, err
 	}
-	if job.Stop != "" && !job.Started && (start.IsZero() || start.After(job.Now)) {
+	expiredFirst := !expires.IsZero() && !start.Before(expires)
+	if job.Stop != "" && !job.Started && (start.IsZero() || start.After(job.Now) || expiredFirst) {
 		return result, nil // The workflow has not started, so there is nothing to clean up.
 	}
 	if limit := time.Duration(spec.WorkflowTimeout); limit > 0 {

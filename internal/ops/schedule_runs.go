@@ -10,10 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/client/repair"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/store/pastruns"
-	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/timetable"
@@ -84,9 +82,6 @@ func (d Direct) Backfill(ctx context.Context, name string, b Backfill, report fu
 	for _, at := range times {
 		run := b.plan(&search.runs, at)
 		if !run.Exists && !b.DryRun {
-			if err := d.awaitOrderedSteps(ctx, s, submitted); err != nil {
-				return fmt.Errorf("backfill %s: %w", at.Format(time.RFC3339), err)
-			}
 			extra := submit.ExtraRun{At: at, Queue: true, Repairs: search.unsuccessful[at.Unix()]}
 			h, err := d.client.SubmitExtraRunIf(ctx, s, extra, func(ctx context.Context) error {
 				if err := search.refresh(ctx); err != nil {
@@ -108,35 +103,6 @@ func (d Direct) Backfill(ctx context.Context, name string, b Backfill, report fu
 		}
 	}
 	return nil
-}
-
-// stepCreationTimeout is how long a backfill waits for the master to create the steps of one run.
-const stepCreationTimeout = time.Minute
-
-// awaitOrderedSteps waits until the last of the submitted runs has its steps, if they have an order key. A step gets its
-// place in the order when it is created, and the master creates the steps of concurrent runs in any order.
-func (d Direct) awaitOrderedSteps(ctx context.Context, s submit.Schedule, submitted []task.ID) error {
-	spec, _ := task.ParseSpec([]byte(s.Schedule.Spec)) // The schedule is valid.
-	startsImmediately := s.Overlap == "" && !spec.Held && spec.Delay == 0 && spec.At.IsZero() && len(spec.After) == 0
-	if len(submitted) == 0 || !startsImmediately || spec.Workflow == nil || len(repair.OrderedSpecs(&spec)) == 0 {
-		return nil
-	}
-	last := submitted[len(submitted)-1]
-	cause := fmt.Errorf("the master has not created the steps of %s, which must come first; check it, and repeat the backfill", last)
-	ctx, cancel := context.WithTimeoutCause(ctx, stepCreationTimeout, cause)
-	defer cancel()
-	for pause := 5 * time.Millisecond; ; pause = min(2*pause, time.Second) {
-		steps, err := d.client.Steps(ctx, last)
-		if len(steps) > 0 || errors.Is(err, submit.ErrNoTask) {
-			return nil
-		}
-		if err == nil {
-			err = ctxtime.Sleep(ctx, pause)
-		}
-		if err != nil {
-			return cmp.Or(context.Cause(ctx), err)
-		}
-	}
 }
 
 // errRunExists reports that another client has submitted a run for the same time during a backfill.

@@ -307,7 +307,7 @@ func (d *dependencies) isIncomplete() bool {
 // and the steps of workflows.
 func (b *Board) checkGraphLoaded() {
 	hasUnread := b.units.listing == 0 || b.classes.all[unread].pending != 0 || b.classes.hasUnreadAssigned()
-	if !hasUnread && len(b.managed.due)+b.managed.inFlight == 0 {
+	if !hasUnread && len(b.managed.due)+len(b.runs.waiting)+b.managed.inFlight == 0 {
 		b.deps.isLoaded = true
 	}
 }

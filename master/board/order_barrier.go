@@ -7,7 +7,7 @@ import "github.com/mwqueue/mw/task"
 // were listed with it or before it have been read.
 //
 // The barrier is inactive, and costs nothing, until the term has a task with an order key. A long backlog of
-// singletons also uses it; see [singletonTable].
+// singletons also uses it, and so do scheduled runs with ordered steps; see [singletonTable] and [runTable].
 type orderBarrier struct {
 	isActive bool
 	queue    []task.Seq // in the order of arrival; only the first task is certain to be unknown
@@ -91,7 +91,7 @@ func (b *Board) nextOrderRead() (Question, bool) {
 		return q, true
 	}
 	o := &b.order.barrier
-	if len(b.order.changed)+len(b.singletons.heads) == 0 || len(o.queue) == 0 {
+	if len(b.order.changed)+len(b.singletons.heads)+len(b.runs.waiting) == 0 || len(o.queue) == 0 {
 		return Question{}, false
 	}
 	q, ok := b.barrierRead(o.queue[0]) // A change of state may have invalidated an earlier read.

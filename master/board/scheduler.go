@@ -31,6 +31,7 @@ type Board struct {
 	deps       dependencies
 	order      orderTable
 	singletons singletonTable
+	runs       runTable
 	directives directives
 	bulk       bulkRequests
 	arrays     arrayTable
@@ -103,6 +104,7 @@ func New(l Limits, now time.Time) *Board {
 	b.retention.reserved.maxBytes = int64(l.ReserveBytes)
 	b.order, b.retention.blockers = newOrderTable(), &b.order.failures
 	b.singletons = newSingletonTable()
+	b.runs = newRunTable()
 	b.waiting.cluster.Tasks, b.waiting.cluster.Bytes = l.MaxWaiting, l.MaxWaitingBytes
 	return b
 }
@@ -171,6 +173,7 @@ func (b *Board) reset() {
 	b.deps.reset(b.leading, b.retention.add)
 	b.resetOrder()
 	b.resetSingletons()
+	b.resetRuns()
 	b.retention.reset()
 }
 

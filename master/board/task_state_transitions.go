@@ -58,6 +58,7 @@ func (b *Board) Answered(q Question, a Answer) {
 		b.units.setState(r, deleted)
 		b.leaveOrder(q.Unit)
 		b.leaveSingletons(q.Unit)
+		b.runs.leave(q.Unit)
 		b.workers.unassignAll(q.Unit, r)
 		if r.holders == 0 && r.listing == 0 {
 			b.remove(q.Unit, r)
@@ -208,6 +209,7 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 	if a.Spec.Singleton {
 		b.joinSingletons(u, &a.Spec)
 	}
+	b.joinRuns(u, &a.Spec)
 	return true
 }
 
@@ -373,6 +375,7 @@ func (b *Board) release(u Unit) {
 	b.releaseManaged(u)
 	b.releaseBulk(u)
 	b.leaveSingletons(u)
+	b.runs.leave(u)
 	b.deps.remove(u, b.retention.add)
 	b.retention.reserved.ancestorEnded(u)
 }

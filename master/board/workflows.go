@@ -45,12 +45,15 @@ type managedTask struct {
 // [Board.JobEnded].
 type Job struct {
 	Unit Unit
-	Stop task.Status // set if the workflow was cancelled or has expired; the job must not create steps
+	Stop task.Status // set if the workflow was cancelled or has expired; its steps must not start
 
 	Started bool      // this master has started the workflow's steps
 	Held    bool      // the workflow is held and may not have started; the job must not create steps
 	Stalled bool      // a step is waiting for its release, so the job must report the failed steps now
 	Now     time.Time // on ZooKeeper's clock
+
+	// KeepsOrder is true for a scheduled run with ordered steps, unless its steps are known to exist.
+	KeepsOrder bool
 
 	id uint32
 }
@@ -137,18 +140,19 @@ func isIdleManaged(r *record) bool { return r.state == awaitingDeps || r.state =
 // Jobs returns the jobs to start.
 func (b *Board) Jobs() (jobs []Job) {
 	b.findStalled()
+	b.resumeRuns()
 	t := &b.managed
 	for len(t.due) > 0 && t.inFlight < maxJobs {
 		u := shift(&t.due)
 		m, r := t.byUnit[u], b.units.get(u)
-		if m == nil || !m.isDue || !isIdleManaged(r) {
+		if m == nil || !m.isDue || !isIdleManaged(r) || b.postponeRun(u, m) {
 			continue
 		}
 		t.lastJob++
 		t.inFlight++
 		jobs = append(jobs, Job{
 			Unit: u, Stop: m.stop, Started: m.started, Held: r.state == held && !m.started, Stalled: m.isStalled && m.stop == "",
-			Now: b.clock.serviceNow(), id: t.lastJob,
+			Now: b.clock.serviceNow(), KeepsOrder: b.runs.runs[u] != nil, id: t.lastJob,
 		})
 		m.job, m.isDue, m.isStalled = t.lastJob, false, false
 		b.units.setState(r, moving)
@@ -195,6 +199,9 @@ func (b *Board) JobEnded(j Job, result JobResult) {
 		return
 	}
 	b.managed.inFlight--
+	if len(result.Steps) > 0 {
+		b.runs.leave(u)
+	}
 	if m.hasAlert = result.HasAlert; m.hasAlert && result.HasFailure && !j.Stalled {
 		b.managed.failing[u] = true
 	}

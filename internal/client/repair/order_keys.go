@@ -15,8 +15,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// OrderedSpecs returns the specs in a run that have an order key: those of its planned steps, or its own.
-func OrderedSpecs(run *task.Spec) (specs []*task.Spec) {
+// orderedSpecs returns the specs in a run that have an order key: those of its planned steps, or its own.
+func orderedSpecs(run *task.Spec) (specs []*task.Spec) {
 	if run.OrderKey != "" {
 		specs = append(specs, run)
 	}
@@ -32,7 +32,7 @@ func OrderedSpecs(run *task.Spec) (specs []*task.Spec) {
 // of its steps, blocks an order key, its counterpart in the new run becomes its retry, and so takes its place in the
 // order. ReplaceBlockers reports whether it has changed a step.
 func (c *Repairer) ReplaceBlockers(ctx context.Context, run task.Spec, earlier []task.ID) (_ task.Spec, changedStep bool, _ error) {
-	if len(earlier) == 0 || len(OrderedSpecs(&run)) == 0 {
+	if len(earlier) == 0 || len(orderedSpecs(&run)) == 0 {
 		return run, false, nil
 	}
 	var old []read.Task
@@ -122,7 +122,7 @@ func (c *Repairer) WithoutBlockedRuns(ctx context.Context, repair task.Spec, pen
 // blockedPlaces returns the first position in the order of each key whose blocker a repair replaces.
 func (c *Repairer) blockedPlaces(ctx context.Context, repair task.Spec) (map[string]task.ID, error) {
 	places := make(map[string]task.ID)
-	for _, spec := range OrderedSpecs(&repair) {
+	for _, spec := range orderedSpecs(&repair) {
 		if spec.RetryOf == "" {
 			continue
 		}

@@ -1,9 +1,13 @@
 package integration
 
 import (
+	"context"
 	"errors"
+	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/rerun"
 	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -198,6 +203,69 @@ func TestQueuedBackfillLosesNoRun(t *testing.T) {
 			c.finishAttempts(nil)
 		}
 		if got, want := c.loadedYears(), []int{1990, 1991, 1992, 1993, 2000}; !slices.Equal(got, want) {
+			t.Errorf("loaded %v, want %v", got, want)
+		}
+	})
+}
+
+// startWithoutMaster returns a cluster whose master cannot connect until the returned function is called.
+func startWithoutMaster(t *testing.T) (_ *steppedCluster, connect func()) {
+	var isReachable atomic.Bool
+	c := startSteppedCluster(t, func(cfg *master.Config) {
+		dial := cfg.Coordinator.Dial
+		cfg.Coordinator.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if !isReachable.Load() {
+				return nil, syscall.ECONNREFUSED
+			}
+			return dial(ctx, network, addr)
+		}
+	})
+	return c, func() {
+		isReachable.Store(true)
+		time.Sleep(time.Minute)
+	}
+}
+
+func TestBackfillWithoutAMasterKeepsTheOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, connect := startWithoutMaster(t)
+		c.schedule("@yearly", "", incrementalLoad())
+		want, _ := backfillYears(t.Context(), c.queue, 1990, 1995, false)
+		connect()
+		c.succeed()
+		if got := c.loadedYears(); len(got) != 6 || !slices.Equal(got, want) {
+			t.Errorf("loaded %v, want 1990 to 1995", got)
+		}
+	})
+}
+
+func TestRunThatExpiresBeforeItStartsBlocksItsOrderKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, connect := startWithoutMaster(t)
+		spec := incrementalLoad()
+		spec.Expire = task.Duration(5 * time.Minute)
+		cleanup := task.Spec{Name: "cleanup", Handler: "step", Finally: true}
+		spec.Workflow.Plan = append(spec.Workflow.Plan, task.Step{Name: "cleanup", Spec: cleanup, After: []task.StepAfter{{Step: 1, If: task.IfAny}}})
+		c.schedule("@yearly", "", spec)
+		_, expired := backfillYears(t.Context(), c.queue, 1990, 1990, false)
+		time.Sleep(6 * time.Minute)
+		backfillYears(t.Context(), c.queue, 1991, 1992, false)
+		connect()
+		c.succeed()
+		if got := c.loadedYears(); len(got) > 0 {
+			t.Fatalf("%v overtook the expired run", got)
+		}
+		if got := must(c.queue.Describe(t.Context(), expired[0], ops.Lookups{})).State; got != string(task.StatusExpired) {
+			t.Errorf("the run is %s, want expired", got)
+		}
+		for step, err := range c.queue.All(t.Context(), submit.Query{Name: "cleanup"}) {
+			if must(step, err).Group == ops.GroupDone {
+				t.Errorf("the finally step of %d ran", step.Spec.ScheduledAt.Year())
+			}
+		}
+		backfillYears(t.Context(), c.queue, 1990, 1992, false)
+		c.succeed()
+		if got, want := c.loadedYears(), []int{1990, 1991, 1992}; !slices.Equal(got, want) {
 			t.Errorf("loaded %v, want %v", got, want)
 		}
 	})
