@@ -44,7 +44,25 @@ func runDurable(ctx context.Context, a *attempt, next Next) error {
 		failure = fmt.Sprint(err)
 	}
 	loaded.Return(stop, failure)
+	if failure != "" {
+		a.function.warnIfRetriesCannotHelp(ctx, err)
+	}
 	return err
+}
+
+// warnIfRetriesCannotHelp names the remedy for a handler's error that the task's retries do not cure.
+func (f *durableFunction) warnIfRetriesCannotHelp(ctx context.Context, err error) {
+	state := f.attempt.running.Journal().State()
+	step, _ := errors.AsType[*StepError](err)
+	switch {
+	case step == nil || step.key.Kind != journal.Step || state.Halt != nil && !state.Halt.Cancelled:
+	case f.IsReplayedFailure(step.key):
+		parent.WarnIn(ctx, "final failure", fmt.Sprintf("the failed step %q did not run again, because the function had continued after it; "+
+			`if no later call has compensated for it, use "mw resume --from" with its name`, step.Step))
+	case state.Cancelled:
+		parent.WarnIn(ctx, "compensation", fmt.Sprintf("the step %q failed after the cancellation, so the compensation is incomplete; "+
+			`complete it with "mw resume"`, step.Step))
+	}
 }
 
 // A leasedContext is derived from an attempt's context, whose Err method checks the worker's lease.
@@ -135,11 +153,16 @@ func durableStep[T any](ctx context.Context, f *durableFunction, name string, po
 		}
 		if o.Value, err = json.Marshal(result); err != nil {
 			o.Err = journal.Refusef("result: %v", err)
+		} else if loss := findJSONLoss(result); loss.isCertain {
+			o.Err = journal.Refusef("result: %s", loss.text)
+		} else {
+			loss.warn(ctx, key)
 		}
 		return o
 	})
 	if err == nil {
 		warnIfInDoubt(ctx, f.attempt.running.Journal(), e.Key)
+		f.TakeTurn(e.Key, func() bool { return goroutineID() != f.goroutine.Load() })
 	}
 	err = f.errorOf(e, err)
 	// The failure that has cancelled an errgroup must be the group's first error in a replay too.

@@ -130,6 +130,136 @@ func TestDeclaredFailureRunsAgainOnlyIfItIsLast(t *testing.T) {
 	}, mw.Retry(2, mw.Backoff{}))
 }
 
+func TestRetryRepeatsAFailureBesideConcurrentSteps(t *testing.T) {
+	const failing = 40 // more than one transaction reopens
+	testDeclared(t, func(d *declaredTest, ctx context.Context) (string, error) {
+		var g errgroup.Group
+		for i := range failing + 1 {
+			g.Go(func() error {
+				_, err := mw.Step(ctx, fmt.Sprint(i), func(ctx context.Context) (bool, error) {
+					time.Sleep(time.Duration(i+1) * time.Second)
+					if i < failing && mw.FromContext(ctx).Attempt == 1 {
+						return false, errOutage
+					}
+					return true, nil
+				})
+				return err
+			})
+		}
+		return "booked", g.Wait()
+	}, func(d *declaredTest) { d.expect("booked <nil>") }, mw.Retry(1, mw.Backoff{}))
+}
+
+func TestRetryRepeatsTheStepsOfACancelledGroup(t *testing.T) {
+	testDeclared(t, func(d *declaredTest, ctx context.Context) (string, error) {
+		g, branches := errgroup.WithContext(ctx)
+		g.SetLimit(1)
+		g.Go(func() error { return d.step(branches, "flight", 1) })
+		g.Go(func() error { return d.step(branches, "hotel", 0) })
+		return "booked", g.Wait()
+	}, func(d *declaredTest) { d.expect("booked <nil>", "flight", "flight", "hotel") }, mw.Retry(1, mw.Backoff{}))
+}
+
+func TestFailureBesideABackoffRunsAgainUnlessItIsCompensated(t *testing.T) {
+	for _, compensates := range []bool{false, true} {
+		testDeclared(t, func(d *declaredTest, ctx context.Context) (string, error) {
+			var g errgroup.Group
+			g.Go(func() error {
+				time.Sleep(time.Millisecond) // The other step starts first.
+				return d.step(ctx, "flight", 1)
+			})
+			g.Go(func() error {
+				_, err := mw.StepWithRetry(ctx, "hotel", 1, mw.Backoff{First: time.Minute}, func(context.Context) (bool, error) {
+					time.Sleep(time.Second)
+					if d.note("hotel") == 1 {
+						return false, errOutage
+					}
+					return true, nil
+				})
+				return err
+			})
+			err := g.Wait()
+			if err != nil && compensates {
+				err = errors.Join(err, d.step(ctx, "refund", 0))
+			}
+			return "booked", err
+		}, func(d *declaredTest) {
+			if compensates {
+				d.expect("outage", "flight", "hotel", "hotel", "refund")
+			} else {
+				d.expect("booked <nil>", "flight", "hotel", "hotel", "flight")
+			}
+		}, mw.Retry(1, mw.Backoff{}))
+	}
+}
+
+func TestRaceOfStepsHasTheSameWinnerInAReplay(t *testing.T) {
+	testDeclared(t, func(d *declaredTest, ctx context.Context) (string, error) {
+		isFirst := mw.FromContext(ctx).Attempt == 1
+		if isFirst {
+			orPanic(0, d.step(ctx, "removed", 0))
+		}
+		quotes := make(chan string, 2)
+		for shop, delay := range map[string]time.Duration{"slow": time.Minute, "fast": time.Second} {
+			go func() {
+				if !isFirst && shop == "fast" {
+					time.Sleep(100 * time.Millisecond)
+				}
+				quotes <- orPanic(mw.Step(ctx, shop, func(context.Context) (string, error) {
+					time.Sleep(delay)
+					return shop, nil
+				}))
+			}()
+		}
+		d.note(<-quotes + " before " + <-quotes)
+		return "slept", mw.Sleep(ctx, "nap", time.Second)
+	}, func(d *declaredTest) { d.expect("slept", "removed", "fast before slow", "fast before slow") })
+}
+
+func stepReturning[T any](value T) func(context.Context) error {
+	return func(ctx context.Context) error {
+		_, err := mw.Step(ctx, "price", func(context.Context) (T, error) { return value, nil })
+		return err
+	}
+}
+
+func TestStepResultThatJSONChanges(t *testing.T) {
+	type money struct{ cents int64 }
+	type order struct {
+		ID    int64
+		At    time.Time
+		Total *money
+		Skip  money `json:"-"`
+	}
+	tests := []struct {
+		step      func(context.Context) error
+		want      string
+		isRefused bool // in a declared function
+	}{
+		{stepReturning(&money{1999}), "unexported field cents", true},
+		{stepReturning(map[string]any{"id": int64(1<<53 + 1)}), "rounds a large integer", true},
+		{stepReturning([]order{{Total: &money{1999}}}), "unexported field cents", false},
+		{stepReturning(order{ID: 1<<53 + 1, At: time.Now(), Total: &money{}, Skip: money{1}}), "<>", false},
+		{stepReturning([]any{nil, -7, 1 << 60, "text"}), "<>", false},
+	}
+	for _, declaration := range [][]mw.Option{nil, {mw.Durable()}} {
+		synctest.Test(t, func(t *testing.T) {
+			d := &declaredTest{T: t, Queue: mwtest.New(t, nil)}
+			d.start(func(d *declaredTest, ctx context.Context) (string, error) {
+				err := tests[len(d.logged())].step(ctx)
+				return warnings(ctx), err
+			}, declaration...)
+			for i, tt := range tests {
+				got, err := orPanic(d.kind.Submit(t.Context(), d.Client(), "")).Wait(t.Context())
+				if !strings.Contains(fmt.Sprint(got, err), tt.want) || (err != nil) != (tt.isRefused && declaration != nil) {
+					t.Errorf("case %d: got %s, %v; want %s", i, got, err, tt.want)
+				}
+				d.note(tt.want)
+			}
+		})
+	}
+}
+
 func TestRetriesCountSinceTheLastProgress(t *testing.T) {
 	function := func(d *declaredTest, ctx context.Context) (string, error) {
 		for _, month := range []string{"1", "2", "3"} {

@@ -23,6 +23,7 @@ type StepError struct {
 	Message  string // the text of the original error
 	Attempts int    // how often the step has run
 
+	key    journal.Key
 	detail errorDetail
 }
 
@@ -88,7 +89,7 @@ func (e *StepError) Unwrap() error {
 }
 
 func newStepError(e journal.Entry) *StepError {
-	s := &StepError{Step: e.Name, Message: e.Error, Attempts: max(e.Attempts, 1)}
+	s := &StepError{Step: e.Name, Message: e.Error, Attempts: max(e.Attempts, 1), key: e.Key}
 	_ = json.Unmarshal([]byte(e.Detail), &s.detail) // Version 1.2 stores only the text.
 	return s
 }

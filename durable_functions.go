@@ -62,8 +62,11 @@ func Durable() Option {
 // again if the worker dies before the outcome is stored, so pass [Info].StepKey to the services that it calls.
 //
 // In a [Durable] function, a failure is stored too, and returned as a [*StepError]. The step runs again in a later
-// attempt only if nothing was recorded after its failure, or if "mw resume --from" names it. The reference page
+// attempt only if no call has started after its failure, or if "mw resume --from" names it. The reference page
 // docs/reference/undeclared-functions.md has the rules for other handlers.
+//
+// Step returns the result as JSON restores it. The attempt gets a warning if JSON drops an unexported field or rounds an
+// integer. In a Durable function, a rounded integer or a struct with only unexported fields fails the task.
 //
 // If the outcome cannot be stored, the attempt fails. Steps cannot be nested, and an [Array] element cannot have steps.
 func Step[T any](ctx context.Context, name string, run func(context.Context) (T, error)) (T, error) {

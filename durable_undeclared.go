@@ -39,6 +39,7 @@ func undeclaredStep[T any](ctx context.Context, name string, run func(context.Co
 	if err != nil {
 		return zero, journalError(j.Abort(e.Key, journal.Refusef("result: %v", err)))
 	}
+	findJSONLoss(result).warn(ctx, e.Key)
 	return decodeEntry[T](j.Finish(live, e.Key, value))
 }
 

@@ -1,6 +1,7 @@
 """The tasks of test_declared.py. They note their effects in a file."""
 
 import asyncio
+import concurrent.futures
 import contextlib
 import contextvars
 import os
@@ -120,6 +121,50 @@ async def task_group(path: Path):
     async with asyncio.TaskGroup() as group:
         group.create_task(mw.astep("slow", anote, path, "slow", 60 * (mw.current_job().attempt == 1)))
         group.create_task(mw.astep("flaky", asyncio.to_thread, fail_once, path, "flaky"))
+
+
+def _in_thread(threads, *call):
+    return threads.submit(contextvars.copy_context().run, mw.step, *call)
+
+
+@durable_with_retry
+async def failure_beside_a_step(path: Path):
+    has_failed = asyncio.Event()
+
+    async def flight():
+        try:
+            await mw.astep("flight", fail_once, path, "flight")
+        finally:
+            has_failed.set()
+
+    async def hotel():
+        await has_failed.wait()
+        note(path, "hotel")
+
+    for outcome in await asyncio.gather(mw.astep("hotel", hotel), flight(), return_exceptions=True):
+        if outcome:
+            raise outcome
+
+
+@durable
+def race_of_threads(path: Path):
+    has_winner = threading.Event()
+    with ThreadPoolExecutor(2) as threads:
+        slow = _in_thread(threads, "slow", has_winner.wait, 60)
+        note(path, "slow" if concurrent.futures.wait([slow], 0.1).done else "fast")
+        _in_thread(threads, "fast", str).result()
+        has_winner.set()
+    mw.sleep("replay", "1h")
+
+
+@durable
+async def timeout_around_a_backoff(path: Path):
+    charge = mw.retrying(1, backoff="1h")(fail_once)
+    try:
+        async with asyncio.timeout(0.3):
+            await asyncio.gather(mw.astep("charge", charge, path, "charge"))
+    except TimeoutError:
+        return "timeout"
 
 
 @durable
@@ -283,6 +328,7 @@ async def async_misuse(case):
         await {
             "concurrent": lambda: asyncio.gather(mw.areceive("approve"), mw.asleep("reminder", "1h")),
             "timeout": limited,
+            "outer timeout": lambda: asyncio.wait_for(asyncio.gather(mw.areceive("inbox")), 60),
             "abandoned": abandoned,
         }[case]()
 
@@ -449,6 +495,10 @@ def _upload(item):
     return item
 
 
+def _upload_any(item):
+    pass
+
+
 def _upload_all(form, first, later):
     """Upload `first`, fail, and upload `later`. The form selects how a step receives its item."""
     is_first = mw.current_job().attempt == 1
@@ -456,6 +506,8 @@ def _upload_all(form, first, later):
         for item in first if is_first else later:
             if form == "argument":
                 mw.step("upload", _upload, item)
+            elif form == "opaque":
+                mw.step("upload", _upload_any, iter(item))
             elif form == "dict":
                 mw.step("upload", _upload, {"name": item})
             else:

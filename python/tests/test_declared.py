@@ -1,5 +1,6 @@
 """Functions with durable=True. Most tests run in both pools and in the inline mode, which must behave alike."""
 
+from datetime import datetime
 from decimal import Decimal
 
 import declared_tasks as tasks
@@ -10,7 +11,7 @@ from support import PATIENCE, eventually, run
 import mwqueue as mw
 from mwqueue._base.http import Interrupted
 from mwqueue._context.journal import Journal
-from mwqueue._replay.declared.matching import step_digest
+from mwqueue._replay.step_arguments import identify_step
 from mwqueue._running.attempt import Attempt
 from mwqueue.testing import find_mw, skip_sleep
 
@@ -81,6 +82,7 @@ def test_only_an_operator_repeats_a_compensated_step(path):
     assert "declined" in str(first.exception(PATIENCE))
     assert "declined" in str((second := resume(first)).exception(PATIENCE))
     assert effects(path) == ["ship", "refund"]
+    assert "the failed step 'ship' did not run again" in second.status().details["last"]["warning"]
     assert resume(second, "--from=ship").exception(PATIENCE) is None
 
 
@@ -122,6 +124,22 @@ def test_a_step_that_has_timed_out_times_out_in_a_replay(path):
 def test_a_retry_repeats_a_task_group(path):
     tasks.task_group.submit(path).result(PATIENCE)
     assert sorted(effects(path)) == ["flaky", "flaky", "slow"]
+
+
+def test_a_retry_repeats_a_failure_that_a_concurrent_step_has_outlasted(path):
+    tasks.failure_beside_a_step.submit(path).result(PATIENCE)
+    assert effects(path) == ["flight", "hotel", "flight"]
+
+
+@pytest.mark.parametrize("worker", ["inline"], indirect=True)
+def test_steps_on_threads_finish_in_the_same_order_in_a_replay(path, monkeypatch):
+    monkeypatch.setattr("mwqueue._replay.declared.step_order._PATIENCE", PATIENCE)
+    after_a_replay(tasks.race_of_threads.submit(path))
+    assert effects(path) == ["fast", "fast"]
+
+
+def test_a_timeout_limits_a_long_backoff(path):
+    assert tasks.timeout_around_a_backoff.submit(path).result(PATIENCE) == "timeout"
 
 
 def test_a_wait_does_not_starve_other_steps(path, suspended):
@@ -220,6 +238,7 @@ def test_a_step_in_a_thread_without_the_context_names_the_remedy():
         (tasks.misuse, "executor", "inside a step"),
         (tasks.async_misuse, "concurrent", "receive('approve') and sleep('reminder') concurrently; use mwqueue.select"),
         (tasks.async_misuse, "timeout", "pass timeout to areceive"),
+        (tasks.async_misuse, "outer timeout", "pass timeout to areceive"),
         (tasks.async_misuse, "abandoned", "after cancelling receive('inbox')"),
         *((tasks.undeclared, case, "durable=True") for case in ("select", "retrying", "continue_as_new")),
     ],
@@ -347,7 +366,9 @@ def test_a_step_that_may_have_another_items_result_is_a_warning(task):
     expected = {
         ("argument", "a", "b"): "got the stored result of a call with other arguments",
         ("closure", "a", "bc"): "got their stored results by position",
-        ("dict", "ab", "b"): "got their stored results by position",
+        ("opaque", "ab", "b"): "got their stored results by position",
+        ("dict", "a", "b"): "got the stored result of a call with other arguments",
+        ("dict", "ab", "abc"): "",
         ("argument", "aab", "aabc"): "",
         ("closure", "", "ab"): "",
         ("named", "ab", "bc"): "",
@@ -359,9 +380,29 @@ def test_a_step_that_may_have_another_items_result_is_a_warning(task):
         assert expected[case] in warning and bool(warning) == bool(expected[case]), case
 
 
+@on_one_worker
+@pytest.mark.parametrize("task", [tasks.declared_uploads, tasks.undeclared_uploads], ids=lambda task: task.handler)
+def test_a_new_item_with_a_stored_result_fails_if_other_items_have_moved(task):
+    is_refused = {("ab", "cab"): True, ("ab", "bc"): True, ("ab", "ba"): False, ("ab", "cd"): False}
+    is_refused["a1", "a2a3"] = False  # The digits stand for timestamps.
+    for case, handle in {case: task.submit("dict", *case) for case in is_refused}.items():
+        error = handle.exception(PATIENCE)
+        assert "the items have changed" in str(error) if is_refused[case] else error is None, case
+
+
+def test_a_step_digest_covers_nested_items_but_no_times():
+    def digest(argument):
+        return identify_step(Journal({"attempt": 1}, None), print, (argument,), {})[0]
+
+    assert digest({"id": 1, "at": datetime(2000, 1, 1)}) == digest({"at": datetime(2001, 1, 1), "id": 1})
+    assert len({digest(each) for each in ({"id": 1}, {"id": 2}, [{1}], [{2}], receipt())} - {""}) == 5
+    (cycle := []).append(cycle)
+    assert digest(cycle) == ""
+
+
 def test_a_step_digest_has_the_names_of_secrets_instead_of_their_values():
     def digest(argument, **secrets):
-        return step_digest(Journal({"attempt": 1, "secrets": secrets}, None), (argument,), {})
+        return identify_step(Journal({"attempt": 1, "secrets": secrets}, None), print, ([argument],), {})
 
     assert digest("Bearer old-token", A="old-token") == digest("Bearer new-token", A="new-token")
     assert digest("old-token", A="old-token", B="new-token") != digest("new-token", A="old-token", B="new-token")

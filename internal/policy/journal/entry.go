@@ -301,7 +301,7 @@ func (r *Request) checkDeclared() error {
 	_, isTask := r.Task.Seq()
 	switch {
 	case r.Rerun:
-		return Refusef("a declared function cannot set rerun: its last failure runs again by itself")
+		return Refusef("a declared function cannot set rerun: its latest failures run again by themselves")
 	case r.Begin && (r.MaySuspend() || r.Failed || len(r.Value) > 0):
 		return Refusef("begin belongs to a step, a child or a send, and has no outcome")
 	case r.Cancel && !r.Begin && !r.IsWait():

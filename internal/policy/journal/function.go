@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -28,6 +29,7 @@ type Function struct {
 	live context.Context // ends when the attempt is stopped
 
 	bySubject map[Key][]*Entry // the loaded submits and sends; protected by run.mu
+	steps     *stepOrder
 
 	mu       sync.Mutex
 	idle     sync.Cond // signals that calls has fallen
@@ -55,7 +57,11 @@ func (r *Run) Declare(live context.Context) (*Function, error) {
 		return nil, r.halt(Suspend(l.Awaits, 0))
 	}
 	r.index(l.Entries)
-	f.Listing, f.Entries = l, nil
+	f.Listing, f.Entries, f.steps = l, nil, newStepOrder(l.Entries)
+	isReplayedFailure := func(e Entry) bool { return e.Failed && !e.Rerun }
+	if slices.ContainsFunc(l.Entries, isReplayedFailure) { // After a backoff, such a failure may not be final yet.
+		f.failures = 1
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.state.Declared = true
@@ -78,11 +84,18 @@ type Outcome struct {
 }
 
 // Do returns the final entry of a step, a child or a send. Unless the journal has that entry, Do calls the effect with
-// the number of its earlier tries. The context only ends a backoff early.
+// the number of its earlier tries. The context ends a backoff early. If it has ended already, a step's effect
+// must fail without acting.
 func (f *Function) Do(ctx context.Context, kind, name string, effect func(key Key, tries int) Outcome) (Entry, error) {
 	f.add(1, 1)
 	defer f.add(-1, -1)
-	e, err := f.Start(ctx, kind, name)
+	var e Entry
+	var err error
+	if kind == Step && ctx.Err() != nil && !f.awaitsCancellation() { // The step cannot act on an earlier failure.
+		e, err = f.start(kind, name)
+	} else {
+		e, err = f.Start(ctx, kind, name)
+	}
 	for err == nil && !e.IsFinal() {
 		e, err = f.Settle(ctx, e.Key, e.Attempts, f.try(e.Key, e.Attempts, effect))
 	}
@@ -193,12 +206,18 @@ func (f *Function) begin(e Entry) (Reply, error) {
 		return Reply{}, nil
 	}
 	reply, err := f.apply(f.live, request)
-	if err == nil {
+	if err == nil && e.Attempts == 0 { // A further try makes no failure final.
 		f.mu.Lock()
 		f.final = max(f.final, failures)
 		f.mu.Unlock()
 	}
 	return reply, err
+}
+
+// IsReplayedFailure reports whether an earlier attempt has stored the failure of a step, which does not run again.
+func (f *Function) IsReplayedFailure(step Key) bool {
+	e := f.run.stored[step]
+	return e != nil && e.Failed && !e.Rerun
 }
 
 // awaitsCancellation reports whether the task was cancelled, and no call has returned the cancellation yet.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"reflect"
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -35,7 +36,7 @@ func (w *Sweeper) enforceBudget(ctx context.Context, names, live []string) error
 	total := 0
 	for _, id := range slices.SortedFunc(maps.Keys(idle), func(a, b task.ID) int { return task.CompareIDs(idle[b].newest, idle[a].newest) }) {
 		j := idle[id]
-		if total += j.bytes; j.bytes > 0 && (total > w.MaxBytes || j.head.Evicted) && earlier[id] == j {
+		if total += j.bytes; j.bytes > 0 && (total > w.MaxBytes || j.head.Evicted) && reflect.DeepEqual(earlier[id], j) {
 			delete(idle, id)
 			err = cmp.Or(w.evict(ctx, id, j), err)
 		}

@@ -35,8 +35,8 @@ type head struct {
 	journal.Progress
 
 	// These fields belong to declared functions.
-	LastFailure string `json:"last_failure,omitempty"` // the key of a failure after which nothing has been recorded
-	Continuing  bool   `json:"continuing,omitempty"`   // the run has ended, and the master has yet to empty the journal
+	OpenFailures []string `json:"open_failures,omitempty"` // the znode names of the failures after which no call has started
+	Continuing   bool     `json:"continuing,omitempty"`    // the run has ended, and the master has yet to empty the journal
 }
 
 // RetryRoot returns the [task.Spec].RetryRoot that is stored with a journal, which can outlive its task.
@@ -115,7 +115,11 @@ func newContent(ctx context.Context, blobs Blobs, id task.ID, value []byte) (c j
 
 // List returns a journal in the order in which its entries were created, without the values in the blob store.
 func List(ctx context.Context, s *coordinator.Session, id task.ID) (journal.Listing, error) {
-	return list(ctx, s, id, func(stat coordinator.Stat) int64 { return stat.Czxid })
+	l, err := list(ctx, s, id, func(stat coordinator.Stat) int64 { return stat.Czxid })
+	if err != nil {
+		return l, err
+	}
+	return l, markOpenFailures(ctx, s, id, l.Entries)
 }
 
 func list(ctx context.Context, s *coordinator.Session, id task.ID, order func(coordinator.Stat) int64) (l journal.Listing, err error) {
@@ -138,19 +142,19 @@ func list(ctx context.Context, s *coordinator.Session, id task.ID, order func(co
 		}
 		l.Entries[i] = r.Entry
 	}
-	return l, markLastFailure(ctx, s, id, l.Entries)
+	return l, nil
 }
 
-// markLastFailure shows which failure the next attempt will run again.
-func markLastFailure(ctx context.Context, s *coordinator.Session, id task.ID, entries []journal.Entry) error {
+// markOpenFailures shows which failures a retry will run again.
+func markOpenFailures(ctx context.Context, s *coordinator.Session, id task.ID, entries []journal.Entry) error {
 	if !slices.ContainsFunc(entries, func(e journal.Entry) bool { return e.Failed && !e.Rerun }) {
 		return nil
 	}
 	got := s.GetEach(ctx, []string{journal.Path(id)})[0]
-	last, _ := journal.ParseKey(parseHead(got).LastFailure)
+	open := parseHead(got).OpenFailures
 	for i := range entries {
-		if e := &entries[i]; e.Key == last {
-			e.Rerun = e.Failed
+		if e := &entries[i]; e.Failed && slices.Contains(open, journal.Hash(e.Key.String())) {
+			e.Rerun = true
 		}
 	}
 	return readError(got)

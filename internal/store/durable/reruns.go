@@ -10,18 +10,50 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
+const (
+	maxOpenFailures = 1000 // limits the size of the head; further failures are final
+	maxReopened     = 32   // open failures per transaction
+)
+
+// noteEntry updates the open failures for a written entry.
+//
+// A failure stays open until the function starts another call, because that call may be a compensation. Steps, submits
+// and sends start with a request of their own, so their outcomes are no reaction to an open failure.
+func (h *head) noteEntry(e *journal.Entry, isDeclared bool) {
+	hasStartedEarlier := e.Kind == journal.Step || e.IsAnnounced() && (e.Done || e.Failed)
+	if !isDeclared || !hasStartedEarlier || e.Cancelled {
+		h.OpenFailures = nil
+	}
+	if isDeclared && e.Failed && !e.Rerun && len(h.OpenFailures) < maxOpenFailures {
+		h.OpenFailures = append(slices.Clip(h.OpenFailures), journal.Hash(e.Key.String()))
+	}
+}
+
+// followsBackoff reports whether a step's backoff has suspended the previous attempt. The open failures must then not
+// run again yet, or two failing steps would renew each other's retries forever.
+func (w *Writer) followsBackoff(ctx context.Context, s *coordinator.Session) (bool, error) {
+	t, err := taskstore.Load(ctx, s, w.Task, taskstore.Parts{Attempts: 1})
+	if errors.Is(err, taskstore.ErrNoTask) {
+		return false, journal.ErrStale
+	}
+	if err != nil || len(t.Attempts) == 0 {
+		return false, err
+	}
+	awaited, _ := journal.ParseKey(t.Attempts[len(t.Attempts)-1].Awaits)
+	return awaited.Kind == journal.Step, nil
+}
+
 // reopenFailures returns the operations that mark the failures that run again, and updates the head. These are the
-// failure after which nothing was recorded, and the failures that an operator has named.
+// first count open failures, and the failures that an operator has named.
 //
 // The marks are stored, because a step may take effect again before its new outcome is recorded.
-func (w *Writer) reopenFailures(ctx context.Context, s *coordinator.Session, h *head) (ops []coordinator.Op, _ error) {
-	var names []string
-	if h.LastFailure != "" {
-		names, h.LastFailure = append(names, journal.Hash(h.LastFailure)), ""
-	}
+func (w *Writer) reopenFailures(ctx context.Context, s *coordinator.Session, h *head, count int) (ops []coordinator.Op, _ error) {
+	names := slices.Clone(h.OpenFailures[:count])
+	h.OpenFailures = h.OpenFailures[count:]
 	if mailbox := journal.MailboxPath(w.id); w.Task != w.id { // The task was resumed.
 		mail, _, err := s.Children(ctx, mailbox)
 		if err != nil && !errors.Is(err, coordinator.ErrNoNode) {

@@ -127,7 +127,7 @@ func (w *Writer) tryWait(ctx context.Context, s *coordinator.Session, r journal.
 		p.Task, p.Declared = r.Task, p.Declared || r.Durable
 	}
 	if r.Begin && p.Seconds == nil && !r.Cancel {
-		return journal.Reply{Entry: p.Entry}, w.makeFailuresFinal(ctx, s)
+		return journal.Reply{Entry: p.Entry}, w.makeFailuresFinal(ctx, s, &p.Entry)
 	}
 	if r.Durable {
 		if p.ended, p.Cancelled, err = p.readTasks(ctx, s, w.Task); err != nil {
@@ -155,7 +155,7 @@ func (w *Writer) tryWait(ctx context.Context, s *coordinator.Session, r journal.
 	}
 	if isStored && !p.Done {
 		reply := p.Suspension(now)
-		return reply, w.makeFailuresFinal(ctx, s)
+		return reply, w.makeFailuresFinal(ctx, s, &p.Entry)
 	}
 	p.At, p.Until = time.Time{}, time.Time{}
 	err = w.put(ctx, s, r.Durable, &p.Entry, p.size, encode(p.record), p.consumed...)
@@ -176,13 +176,14 @@ func newWait(r journal.Request) record {
 	return e
 }
 
-// makeFailuresFinal records that the function has continued after its last failure.
-func (w *Writer) makeFailuresFinal(ctx context.Context, s *coordinator.Session) error {
+// makeFailuresFinal records that the function has started a call after its open failures. A step's further tries
+// belong to a call that has started earlier.
+func (w *Writer) makeFailuresFinal(ctx context.Context, s *coordinator.Session, call *journal.Entry) error {
 	h := w.head
-	if h.LastFailure == "" {
+	if len(h.OpenFailures) == 0 || call.Attempts > 0 {
 		return nil
 	}
-	h.LastFailure = ""
+	h.OpenFailures = nil
 	return w.write(ctx, s, h)
 }
 

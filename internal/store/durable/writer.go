@@ -100,7 +100,8 @@ func (w *Writer) startAttempt(ctx context.Context, s *coordinator.Session, isDec
 		reads = append(reads, coordinator.ReadData(task.AssignPath), coordinator.ReadExists(journal.CancellingPath(w.Task)),
 			coordinator.ReadExists(journal.DeclaredPath(w.Task)), coordinator.ReadExists(task.Path(w.Task)))
 	}
-	err = w.transact(func() error {
+	keepsFailures := false
+	start := func() error {
 		got, _, err := w.read(ctx, s, reads...)
 		if err != nil {
 			return err
@@ -114,7 +115,16 @@ func (w *Writer) startAttempt(ctx context.Context, s *coordinator.Session, isDec
 		case !isDeclared && h.NeedsDeclaration():
 			return journal.ErrUndeclared
 		}
-		ops, err := w.reopenFailures(ctx, s, &h)
+		count := min(len(h.OpenFailures), maxReopened)
+		if count > 0 && isDeclared {
+			if keepsFailures, err = w.followsBackoff(ctx, s); err != nil {
+				return err
+			}
+		}
+		if keepsFailures {
+			count = 0
+		}
+		ops, err := w.reopenFailures(ctx, s, &h, count)
 		if err != nil {
 			return err
 		}
@@ -126,8 +136,13 @@ func (w *Writer) startAttempt(ctx context.Context, s *coordinator.Session, isDec
 			}
 		}
 		return w.write(ctx, s, h, ops...)
-	})
-	return h, isCancelling, err
+	}
+	for {
+		err = w.transact(start)
+		if err != nil || keepsFailures || len(h.OpenFailures) == 0 {
+			return h, isCancelling, err
+		}
+	}
 }
 
 // Peek reads the journal's progress without writing.
@@ -326,10 +341,8 @@ func (w *Writer) put(ctx context.Context, s *coordinator.Session, isDeclared boo
 		return err
 	}
 	h.Origin = cmp.Or(h.Origin, w.IdempotencyKey)
-	h.LastFailure, h.Continuing = "", h.Continuing || e.Kind == journal.Continue
-	if isDeclared && e.Failed && !e.Rerun {
-		h.LastFailure = e.Key.String()
-	}
+	h.Continuing = h.Continuing || e.Kind == journal.Continue
+	h.noteEntry(e, isDeclared)
 	if e.Kind != journal.Step && !e.Failed && (e.Done || !e.IsAnnounced()) {
 		h.Waiting = !e.Done
 	}

@@ -37,7 +37,7 @@ If the command fails, mw step exits with its exit code. Steps with the same
 name are numbered in the order of the calls. Steps cannot be nested.
 
 Begin the script with "export MW_DURABLE=1". A failed step then runs again in a
-later attempt only if nothing was recorded after it. $MW_STEP_KEY holds an
+later attempt only if no call has started after it. $MW_STEP_KEY holds an
 idempotency key for the step.
 
 Examples:

@@ -14,9 +14,10 @@ from .._context.journal import Key, check_name
 from .._replay.declared import calls, children
 from .._replay.declared.drivers import arun, run
 from .._replay.declared.journal import DeclaredJournal, recording_effects
-from .._replay.declared.matching import is_identified, step_digest, warn_if_in_doubt
+from .._replay.declared.matching import warn_if_in_doubt
 from .._replay.declared.retries import NO_RETRIES, policy_of
 from .._replay.journal_values import call_async, call_plain, decode_message, decode_step, encode_step, result_hint
+from .._replay.step_arguments import identify_step
 from .._replay.undeclared import UndeclaredJournal
 from .._values.codec import encode
 from .aio import in_thread
@@ -37,7 +38,8 @@ def step(name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwar
     annotation. With `durable=True`, the step's final exception is stored and decoded too; see `retrying`.
     """
     hint, journal = _checked_hint(function), _journal()
-    call, identity = functools.partial(function, *args, **kwargs), step_digest(journal, args, kwargs)
+    call = functools.partial(function, *args, **kwargs)
+    identity, is_whole = identify_step(journal, function, args, kwargs)
 
     def action() -> str:
         return encode_step(journal, name, call_plain(name, call), hint)
@@ -46,14 +48,15 @@ def step(name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwar
         entry = journal.step(name, call, hint, identity)
     else:
         entry = run(journal, calls.step, name, action, policy_of(function), identity)
-    warn_if_in_doubt(journal, Key.of(entry), identity, is_identified(function, args, kwargs))
+    warn_if_in_doubt(journal, Key.of(entry), identity, is_whole)
     return cast(T, _step_result(journal, entry, hint))
 
 
 async def astep(name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T:
     """Like `step`, for an `async def` function. Steps can run concurrently."""
     hint, journal = _checked_hint(function), _journal()
-    call, identity = functools.partial(function, *args, **kwargs), step_digest(journal, args, kwargs)
+    call = functools.partial(function, *args, **kwargs)
+    identity, is_whole = identify_step(journal, function, args, kwargs)
 
     async def action() -> str:
         return encode_step(journal, name, await call_async(call), hint)
@@ -62,7 +65,7 @@ async def astep(name: str, function: Callable[P, Awaitable[T]], /, *args: P.args
         entry = await journal.astep(name, call, hint, identity)
     else:
         entry = await arun(journal, calls.step, name, action, policy_of(function), identity)
-    warn_if_in_doubt(journal, Key.of(entry), identity, is_identified(function, args, kwargs))
+    warn_if_in_doubt(journal, Key.of(entry), identity, is_whole)
     return cast(T, _step_result(journal, entry, hint))
 
 

@@ -36,7 +36,7 @@ class InlineJournal:
         self._lock = threading.Lock()
         self._unread: defaultdict[str, deque[tuple[int, str]]] = defaultdict(deque)  # event numbers and values by topic
         self._sent: dict[tuple[str, str], str] = {}  # by topic and idempotency key
-        self._last_failure: Document | None = None  # a failure after which nothing has been recorded
+        self._open_failures: list[Document] = []  # the failures after which no call has started
         self._input: Document = {}
         self.entries: dict[str, Document] = {}  # by the value of "awaits", in the order of their last writes
         self.waiting = False  # the last attempt was suspended
@@ -55,10 +55,11 @@ class InlineJournal:
 
     def _load(self) -> Document:
         if next_run := self.entries.get("continue:run#1"):
-            self.entries, self._input = {}, {"input": next_run["value"]}
+            self.entries, self._input, self._open_failures = {}, {"input": next_run["value"]}, []
             self._origin = str(uuid.uuid5(uuid.UUID(self._origin), "continue:run#1"))
-        if self._last_failure:
-            self._last_failure["rerun"], self._last_failure = True, None
+        has_backoff = any(each["kind"] == "step" and "until" in each for each in self.entries.values())
+        while self._open_failures and not (self.waiting and has_backoff):
+            self._open_failures.pop()["rerun"] = True
         return {"entries": list(map(dict, self.entries.values())), "origin": self._origin, **self._input}
 
     def _apply(self, body: Document) -> Document:
@@ -71,12 +72,14 @@ class InlineJournal:
             return entry
         if "task" in body and entry:  # The entry can be a failure that is read again.
             entry["task"] = body["task"]
+        is_further_try = kind == "step" and "until" in entry
+        if not is_further_try and (is_wait or body.get("begin")):
+            self._open_failures.clear()
         if is_wait:
             return self._wait(awaits, entry or body)
         if body.get("begin") and kind != "step":
             return self._put(awaits, entry or Key.of(body)._asdict())
         if body.get("begin"):
-            self._last_failure = None
             return self._wait(awaits, entry) if "until" in entry else {}
         if kind == "continue":
             return {**self._put(awaits, body), "awaits": awaits}
@@ -85,7 +88,7 @@ class InlineJournal:
             return self._wait(awaits, self._put(awaits, {**body, "seconds": delay}))
         entry = self._put(awaits, {**body, "done": not body.get("failed")})
         if body.get("durable") and body.get("failed"):
-            self._last_failure = entry
+            self._open_failures.append(entry)
         return entry
 
     def _put(self, awaits: str, fields: Document) -> Document:
@@ -94,18 +97,17 @@ class InlineJournal:
         timers = [case["seconds"] for case in _cases(entry) if "seconds" in case]
         if timers and "until" not in entry:
             entry |= {"until": self._timeline.now + min(timers), "is_due": min(timers) == 0}
-        self._last_failure = None
         return entry
 
     def _wait(self, awaits: str, entry: Document) -> Document:
         """Begin or continue a wait, and complete it if possible."""
         if entry.get("is_cancelled"):
+            self._open_failures.clear()
             return self._put(awaits, {**entry, "done": True, "failed": False, "cancelled": True})
         if entry["kind"] == "result" and self._winner(entry) is not None:
             return {"ready": True}
         if entry is not self.entries.get(awaits):
             entry = self._put(awaits, entry)
-        self._last_failure = None
         if (winner := self._winner(entry)) is None:
             return {**entry, "awaits": awaits, "retry_after": entry.get("seconds", _INDEFINITE)}
         if entry["kind"] == "step":  # The backoff is over.

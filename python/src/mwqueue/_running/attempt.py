@@ -206,6 +206,8 @@ class Attempt:
         message, traceback = describe_exception(error)
         self.error = error
         self.output.write("stderr", traceback)
+        if isinstance(self._journal, DeclaredJournal):
+            self._journal.warn_if_retries_cannot_help(error)
         if self._journal.is_cancelled:  # The cleanup has failed.
             return self._report(outcome="cancelled", error=self.output.sanitize(message))
         fields = self._failure_fields

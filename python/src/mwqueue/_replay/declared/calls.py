@@ -15,7 +15,7 @@ from ..._context.journal import Key
 from ..._values.outcome import class_name
 from ..journal_errors import detail_of, text_of
 from .drivers import Driver
-from .matching import digest
+from .matching import digest, is_settled
 from .retries import NO_RETRIES, RetryPolicy
 
 T = TypeVar("T")
@@ -43,11 +43,6 @@ async def effect(
         return await replay(driver, key) or await _perform(driver, key, action, policy, identity)
 
 
-def is_settled(entry: Document) -> bool:
-    """Report whether an entry holds the call's outcome."""
-    return bool(entry.get("done") or (entry.get("failed") and not entry.get("rerun")))
-
-
 async def replay(driver: Driver, key: Key) -> Document | None:
     """Return a call's stored outcome, if it has one."""
     journal = driver.journal
@@ -55,9 +50,11 @@ async def replay(driver: Driver, key: Key) -> Document | None:
     if not is_settled(entry := journal.entries.get(key, {})):
         return None
     async with driver.turn(journal.position(key)):
-        if not entry.get("blob"):
-            return entry
-        return await driver.reply(journal.request(key, {"cases": entry["cases"]} if "cases" in entry else {}))
+        if entry.get("blob"):
+            entry = await driver.reply(journal.request(key, {"cases": entry["cases"]} if "cases" in entry else {}))
+        if key.kind == "step":
+            journal.step_order.take_turn(key, driver.is_on_other_thread())
+        return entry
 
 
 async def _perform(driver: Driver, key: Key, action: Action, policy: RetryPolicy, identity: str) -> Document:
@@ -69,7 +66,7 @@ async def _perform(driver: Driver, key: Key, action: Action, policy: RetryPolicy
     # A submit or a send gets its entry before its effect, so that a replay after a crash can match it.
     has_new_failures = journal.confirmed_failures < journal.stored_failures
     if failures or key.kind != "step" or has_new_failures or journal.cancellation():
-        reply = await _begin(driver, key)
+        reply = await _begin(driver, key, is_further_try=failures > 0)
     while not is_settled(reply):
         await _back_off(driver, reply)
         journal.check_live()
@@ -86,21 +83,26 @@ async def _perform(driver: Driver, key: Key, action: Action, policy: RetryPolicy
     return reply
 
 
-async def _begin(driver: Driver, key: Key) -> Document:
+async def _begin(driver: Driver, key: Key, is_further_try: bool) -> Document:
     """Make the stored failures permanent before an effect depends on them, and ask whether a backoff is over."""
     journal = driver.journal
     journal.check_live()
     stored = journal.stored_failures
     reply = await driver.reply(journal.request(key, {"begin": True} | journal.cancellation()))
-    journal.confirmed_failures = max(journal.confirmed_failures, stored)
+    if not is_further_try:
+        journal.confirmed_failures = max(journal.confirmed_failures, stored)
     return reply
 
 
 async def _back_off(driver: Driver, reply: Document) -> None:
     if not reply.get("awaits"):
         return
-    if (delay := reply.get("retry_after", 0)) > _MAX_LOCAL_BACKOFF:
-        await driver.suspend(reply)
+    delay = reply.get("retry_after", 0)
+    while delay > _MAX_LOCAL_BACKOFF and driver.has_deadline():  # A suspension would lose the deadline.
+        await driver.sleep(1)
+        delay -= 1
+    if delay > _MAX_LOCAL_BACKOFF:
+        await driver.suspend(reply | {"retry_after": delay})
     await driver.sleep(delay)
 
 

@@ -19,7 +19,7 @@ from ..._values.released import REQUIRES
 from . import calls
 from .drivers import Driver
 from .journal import DeclaredJournal
-from .matching import call_digest
+from .matching import call_digest, is_settled
 
 if TYPE_CHECKING:
     from ..._remote.backend import Backend
@@ -191,7 +191,7 @@ async def _await_end(driver: Driver, key: Key, task: Awaited) -> tuple[str, Docu
 async def _await_result(driver: Driver, key: Key, task: Awaited, run: str | None) -> Document:
     if run is None:
         run, reply = await _await_end(driver, key, task)
-        if calls.is_settled(reply):
+        if is_settled(reply):
             return reply
     try:
         with driver.journal.running(key):
@@ -231,10 +231,10 @@ async def all_results(driver: Driver, tasks: Sequence[Awaited]) -> list[Document
         return [cancelled]
     first_open = next((entry for entry in known if not entry.get("done")), {})
     finished: dict[str, str] = {}  # the runs that have the outcomes, by task
-    if not calls.is_settled(first_open):
+    if not is_settled(first_open):
         # The last task tends to finish last, so the function wakes only a few times.
         for task, key, entry in reversed(list(zip(tasks, keys, known, strict=True))):
-            if not calls.is_settled(entry):
+            if not is_settled(entry):
                 finished[task.id], reply = await _await_end(driver, key, task)
                 if reply.get("cancelled"):
                     return [reply]

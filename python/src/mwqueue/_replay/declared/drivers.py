@@ -10,21 +10,27 @@ import math
 import threading
 import time
 import weakref
-from collections.abc import AsyncIterator, Callable, Coroutine
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from concurrent.futures import Future
+from contextvars import Context
 from typing import Any, Concatenate, NoReturn, ParamSpec, Protocol, TypeVar
 
 from ..._base.http import Document
 from ..._context.attempt_tasks import has_other_tasks, note_journal_call
 from ..._context.helper_threads import to_thread
 from ..._context.journal import block_on
-from .journal import DeclaredJournal
+from .journal import DeclaredJournal, recording
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
 # An outcome takes two or three iterations of the event loop to pass through each gather, task group or wait_for.
 _SETTLE_ITERATIONS = 24
+
+_NO_TIMEOUTS = (
+    "asyncio.timeout and asyncio.wait_for cannot limit a wait that suspends the task; "
+    "pass timeout to areceive or aselect"
+)
 
 
 class Driver(Protocol):
@@ -48,6 +54,12 @@ class Driver(Protocol):
 
     def check_wait(self) -> None:
         """Raise an error if the caller cannot wait."""
+
+    def has_deadline(self) -> bool:
+        """Report whether the function has an asyncio timeout that may limit the call."""
+
+    def is_on_other_thread(self) -> bool:
+        """Report whether the call blocks a thread that the function has started."""
 
 
 Call = Callable[Concatenate[Driver, P], Coroutine[Any, Any, T]]
@@ -93,8 +105,11 @@ class _BlockingDriver:
         while (remaining := deadline - time.monotonic()) > 0:
             time.sleep(min(remaining, 0.1))  # The thread pool can stop a job only while it runs Python code.
 
-    def turn(self, position: float = math.inf) -> contextlib.AbstractAsyncContextManager[None]:
-        return contextlib.nullcontext()
+    @contextlib.asynccontextmanager
+    async def turn(self, position: float = math.inf) -> AsyncIterator[None]:
+        is_write = position == math.inf and self.is_on_other_thread()
+        with self.journal.write_turn if is_write else contextlib.nullcontext():
+            yield
 
     async def suspend(self, reply: Document) -> NoReturn:
         self.journal.suspend(reply)
@@ -106,6 +121,12 @@ class _BlockingDriver:
     def check_wait(self) -> None:
         if threading.get_ident() != self.journal.thread:
             raise self.journal.refuse("only the thread that runs a durable function can wait; use mwqueue.select")
+
+    def has_deadline(self) -> bool:
+        return False
+
+    def is_on_other_thread(self) -> bool:
+        return threading.get_ident() != self.journal.thread and asyncio._get_running_loop() is None
 
 
 class _AsyncDriver:
@@ -126,16 +147,21 @@ class _AsyncDriver:
 
     async def suspend(self, reply: Document) -> NoReturn:
         await self._scheduler.park()
+        if reply["kind"] not in ("step", "continue") and self.has_deadline():
+            raise self.journal.refuse(_NO_TIMEOUTS)
         self.journal.suspend(reply)
         await asyncio.sleep(0)  # The other parked calls add their waits before the function sees the suspension.
         _end(self.journal)
 
     def check_wait(self) -> None:
         if _has_timeout():
-            raise self.journal.refuse(
-                "asyncio.timeout and asyncio.wait_for cannot limit a wait that suspends the task; "
-                "pass timeout to areceive or aselect"
-            )
+            raise self.journal.refuse(_NO_TIMEOUTS)
+
+    def has_deadline(self) -> bool:
+        return any(context.run(recording) is self.journal for context in _contexts_of_timeouts())
+
+    def is_on_other_thread(self) -> bool:
+        return False
 
 
 def _end(journal: DeclaredJournal) -> NoReturn:
@@ -150,6 +176,15 @@ def _has_timeout() -> bool:
         if isinstance(owner, asyncio.Timeout) and getattr(owner, "_task", None) is asyncio.current_task():
             return True
     return False
+
+
+def _contexts_of_timeouts() -> Iterator[Context]:
+    """Yield the contexts that have a running `asyncio.timeout`, or a timeout in `asyncio.wait_for` or `wait`."""
+    for timer in getattr(asyncio.get_running_loop(), "_scheduled", ()):
+        callback = getattr(timer, "_callback", None)
+        is_timeout = isinstance(getattr(callback, "__self__", None), asyncio.Timeout)
+        if is_timeout or getattr(callback, "__name__", "") == "_release_waiter":
+            yield timer._context.copy()
 
 
 class _Scheduler:

@@ -14,8 +14,9 @@ from ..._base.http import Document
 from ..._base.options import format_duration
 from ..._context.job import running_job
 from ..._context.journal import Exchange, Journal, Key, running_step
-from ..undeclared import stored_error
-from .matching import Matcher, Mismatch
+from ..undeclared import chain_of, stored_error
+from .matching import Matcher, Mismatch, is_settled
+from .step_order import StepOrder
 
 _CALLS = {"result": "a task's result", "continue": "continue_as_new"}
 _NEXT_RUN = str(Key("continue", "run", 1))
@@ -32,6 +33,10 @@ class DeclaredJournal(Journal):
         self.task_id: str = job["task"]
         self._positions: dict[Key, int] = {}
         self._matcher = Matcher({})
+        self.step_order = StepOrder(())
+        self.write_turn = threading.Lock()
+        """Held while a thread stores an outcome, so that threads get their outcomes in the journal's order."""
+        self._step_errors: dict[Key, BaseException] = {}  # the exceptions that steps have raised in this attempt
         self._waits: list[Key] = []  # the unfinished waits of this attempt
         self.pending: list[Document] = []
         """The replies of the waits and backoffs that have suspended the attempt."""
@@ -67,6 +72,10 @@ class DeclaredJournal(Journal):
         self._origin, self.is_legacy = reply["origin"], bool(reply.get("legacy"))
         self._is_cancelling = bool(reply.get("cancelling"))
         self._matcher = Matcher(self.entries)
+        settled = {key: entry for key, entry in self.entries.items() if is_settled(entry)}
+        self.step_order = StepOrder(key for key in settled if key.kind == "step")
+        # After a backoff, a loaded failure may not be final yet.
+        self.stored_failures = int(any(entry.get("failed") for entry in settled.values()))
 
     def check_call(self, kind: str, name: str) -> None:
         super().check_call(kind, name)
@@ -131,7 +140,27 @@ class DeclaredJournal(Journal):
             raise Cancelled("the task was cancelled")
         if not entry.get("failed"):
             return entry
-        raise stored_error(entry).with_traceback(entry.get("traceback"))
+        error = stored_error(entry).with_traceback(entry.get("traceback"))
+        if entry["kind"] == "step":
+            self._step_errors[Key.of(entry)] = error
+        raise error
+
+    def warn_if_retries_cannot_help(self, error: BaseException) -> None:
+        """Name the remedy for a function's exception that the task's retries do not cure."""
+        chain = chain_of(error)
+        for key in [key for key, raised in self._step_errors.copy().items() if id(raised) in chain]:
+            if is_settled(self.entries.get(key, {})):
+                self.warnings.add(
+                    "final failure",
+                    f"the failed step {key.name!r} did not run again, because the function had continued after it; "
+                    'if no later call has compensated for it, use "mw resume --from" with its name',
+                )
+            elif self.is_cancelled:
+                self.warnings.add(
+                    "compensation",
+                    f"the step {key.name!r} failed after the cancellation, so the compensation is incomplete; "
+                    'complete it with "mw resume"',
+                )
 
     def check_live(self) -> None:
         """Raise the exception that ends the attempt, unless the attempt may still run effects and record failures."""

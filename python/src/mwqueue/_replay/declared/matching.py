@@ -4,14 +4,10 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-import inspect
 import json
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping
 from contextvars import ContextVar
-from decimal import Decimal
-from pathlib import PurePath
-from uuid import UUID
 
 from ..._base.http import Document
 from ..._context.journal import Journal, Key
@@ -65,40 +61,17 @@ def call_digest(arguments: object, own_id: str) -> str:
     return digest(text) + digest(text.replace(own_id, "self"))
 
 
-def step_digest(journal: Journal, args: tuple[object, ...], kwargs: Mapping[str, object]) -> str:
-    """Return a digest of a step's simple arguments. Other arguments, such as connections, have no stable form."""
-    named = [*enumerate(args), *sorted(kwargs.items())]
-    simple = [(name, _stable_form(journal, value)) for name, value in named if _is_simple(value)]
-    return digest(ascii(simple)) if simple else ""
-
-
-def _is_simple(value: object) -> bool:
-    return issubclass(type(value), str | int | Decimal | UUID | PurePath)  # isinstance would evaluate a lazy object.
-
-
-def _stable_form(journal: Journal, value: object) -> object:
-    """Return what identifies a simple argument. The digest must neither reveal a secret nor change with its value."""
-    if isinstance(value, str):
-        return journal.name_secrets(str.__str__(value))
-    return ("int", hex(value)) if isinstance(value, int) else value  # Python limits the length of decimal numbers.
-
-
-def is_identified(function: object, args: tuple[object, ...], kwargs: Mapping[str, object]) -> bool:
-    """Report whether `step_digest` covers a whole call. A closure or a bound method can hide a loop's item."""
-    is_top_level = inspect.isfunction(function) and "<" not in function.__qualname__
-    return is_top_level and all(map(_is_simple, (*args, *kwargs.values())))
+def is_settled(entry: Document) -> bool:
+    """Report whether an entry holds the call's outcome."""
+    return bool(entry.get("done") or (entry.get("failed") and not entry.get("rerun")))
 
 
 def warn_if_in_doubt(journal: Journal, key: Key, identity: str, is_whole: bool) -> None:
-    """Warn if a replay may have given a step another call's outcome. See `step_digest` and `is_identified`."""
-
-    def is_replayed(entry: Document) -> bool:
-        return bool(entry.get("done") or (entry.get("failed") and not entry.get("rerun")))
-
+    """Warn if a replay may have given a step another call's outcome. See `identify_step`."""
     previous, own, following = (journal.entries.get(key._replace(n=key.n + step), {}) for step in (-1, 0, 1))
     # A failure has no identity, so it is no twin of a call with simple arguments.
-    follows_twin = is_replayed(previous) and _step_identity(previous) == identity
-    precedes_twin = is_replayed(own) and bool(following) and _step_identity(following) == identity
+    follows_twin = is_settled(previous) and _step_identity(previous) == identity
+    precedes_twin = is_settled(own) and bool(following) and _step_identity(following) == identity
     if _step_identity(own) not in ("", identity):
         problem = f"the step {key.name!r} got the stored result of a call with other arguments"
     elif (follows_twin or precedes_twin) and not is_whole:
@@ -114,6 +87,37 @@ class Mismatch(Exception):
     """A call cannot be paired with an entry without a guess."""
 
 
+class LostItems:
+    """Detects a loop's new item that has got another item's result. The caller serializes the calls.
+
+    Changed arguments alone prove nothing, because they can contain a timestamp. They do identify items if another
+    call with the same name has the arguments that were stored at a different position.
+    """
+
+    def __init__(self, entries: Mapping[Key, Document]) -> None:
+        self._stored = {key: _step_identity(entry) for key, entry in entries.items() if key.kind == "step"}
+        self._unclaimed = Counter((key.name, identity) for key, identity in self._stored.items())
+        self._with_new_items: set[str] = set()  # step names
+        self._with_moved_items: set[str] = set()
+
+    def check(self, position: Key, identity: str) -> None:
+        """Raise `Mismatch` once an item is lost. `position` is the key that the order of the calls gives a step."""
+        name, stored = position.name, self._stored.get(position, "")
+        if not identity or _rule.get() == _BY_ORDER:
+            return
+        if self._unclaimed[name, identity] > 0:
+            self._unclaimed[name, identity] -= 1
+            if identity != stored:
+                self._with_moved_items.add(name)
+        elif stored and (name, identity) not in self._unclaimed:
+            self._with_new_items.add(name)
+        if name in self._with_new_items and name in self._with_moved_items:
+            raise Mismatch(
+                f"step {name!r}: the items have changed since an earlier attempt, so a new item would get the "
+                "stored result of another item"
+            )
+
+
 class Matcher:
     """Holds the entries that the replay has not reached. The caller serializes the calls."""
 
@@ -123,6 +127,7 @@ class Matcher:
         self._next_step = defaultdict[str, int](lambda: 1)  # the lowest free numbers, by name
         self._taken_steps: set[Key] = set()
         self._given_away: set[tuple[str, str]] = set()  # the names and digests of results that other calls have got
+        self._lost_items = LostItems(entries)
         for key in sorted(entries, key=lambda each: each.n):
             group = key.kind, key.name if key.kind == "step" else key.name.rpartition(" ")[0]
             self._unreached[group][key], self._last[group] = entries[key], key.n
@@ -149,10 +154,15 @@ class Matcher:
         return Key(kind, name, self._last[kind, subject])
 
     def step(self, name: str, identity: str) -> Key:
-        """Return the key of a step. Among the results with its name, it prefers one with the same `step_digest`."""
+        """Return the key of a step. Among the results with its name, it prefers one with the same digest."""
         while (key := Key("step", name, self._next_step[name])) in self._taken_steps:
             self._next_step[name] += 1
         unreached = self._unreached["step", name]
+        if _rule.get() != _BY_ARGUMENTS:
+            try:
+                self._lost_items.check(key, identity)
+            except Mismatch as error:
+                raise Mismatch(_advice(str(error))) from None
         fits = key in unreached and _step_identity(unreached[key]) in ("", identity)
         if identity and not fits and _rule.get() != _BY_ORDER:
             key = self._other_step(key, identity)

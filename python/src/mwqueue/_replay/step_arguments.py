@@ -1,0 +1,80 @@
+"""The digest that tells apart steps with the same name."""
+
+from __future__ import annotations
+
+import dataclasses
+import inspect
+from collections.abc import Iterable, Mapping
+from decimal import Decimal
+from enum import Enum
+from pathlib import PurePath
+from typing import Any
+from uuid import UUID
+
+from .._context.journal import Journal
+from .declared.matching import digest
+
+_MAX_VALUES = 10_000  # per argument
+_MAX_DEPTH = 10
+_OMITTED = ...
+
+
+def identify_step(
+    journal: Journal, function: object, args: tuple[object, ...], kwargs: Mapping[str, object]
+) -> tuple[str, bool]:
+    """Return a digest of a step's arguments, and whether it covers the whole call.
+
+    The digest omits values without a stable form, such as connections, and values that usually change in a replay,
+    such as times. A closure or a bound method can hide a loop's item too.
+    """
+    is_whole = inspect.isfunction(function) and "<" not in function.__qualname__
+    forms = []
+    for name, value in (*enumerate(args), *sorted(kwargs.items())):
+        reader = _Reader(journal)
+        try:
+            form = reader.form(value, 0)
+        except Exception:  # The value is too large, or the application's attributes can raise anything.
+            form, reader.is_whole = _OMITTED, False
+        is_whole = is_whole and reader.is_whole
+        if form is not _OMITTED:
+            forms.append((name, form))
+    return digest(ascii(forms)) if forms else "", is_whole
+
+
+class _Reader:
+    """Converts one argument to a form whose `ascii` text is the same in every process."""
+
+    def __init__(self, journal: Journal) -> None:
+        self._journal, self._count = journal, 0
+        self.is_whole = True
+
+    def form(self, value: Any, depth: int) -> object:
+        self._count += 1
+        if self._count > _MAX_VALUES or depth > _MAX_DEPTH:
+            raise OverflowError
+        cls: Any = type(value)  # isinstance would evaluate a lazy object.
+        if issubclass(cls, str):  # The digest must neither reveal a secret nor change with its value.
+            return self._journal.name_secrets(str.__str__(value))
+        if issubclass(cls, int):
+            return "int", hex(value)  # Python limits the length of decimal numbers.
+        if value is None or issubclass(cls, Decimal | UUID | PurePath):
+            return value
+        if issubclass(cls, Enum):
+            return value.name
+        if cls is list or issubclass(cls, tuple):
+            return [self.form(each, depth + 1) for each in value]
+        if cls in (set, frozenset):
+            return self._unordered(value, depth)
+        if issubclass(cls, dict):
+            return self._unordered(dict.items(value), depth)
+        if dataclasses.is_dataclass(cls):
+            return [self.form(getattr(value, each.name), depth + 1) for each in dataclasses.fields(cls)]
+        if hasattr(cls, "__pydantic_fields_set__"):
+            return self._unordered(vars(value).items(), depth)
+        if hasattr(cls, "_meta") and hasattr(cls, "pk"):  # a Django model
+            return cls.__name__, self.form(value.pk, depth + 1)
+        self.is_whole = False
+        return _OMITTED
+
+    def _unordered(self, values: Iterable[object], depth: int) -> object:
+        return sorted((self.form(each, depth + 1) for each in values), key=ascii)
