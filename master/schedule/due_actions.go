@@ -68,11 +68,7 @@ func (e *entry) step(now time.Time) (Step, bool) {
 		return Step{Kind: Name, Record: r, Task: e.made, Zxid: e.Zxid}, true
 	}
 	due := e.next // the earliest time at which the occurrence could have been handled
-	overlap := r.Overlap
-	if overlap == task.OverlapSkip && r.Earlier != "" { // A client has queued runs, as a backfill does.
-		overlap = task.OverlapQueue
-	}
-	if overlap != "" && r.Task != "" {
+	if r.Overlap != "" && r.Task != "" {
 		switch {
 		case !e.looked:
 			return Step{Kind: Look, Record: r, Task: r.Task}, true
@@ -80,10 +76,10 @@ func (e *entry) step(now time.Time) (Step, bool) {
 			if e.ended.After(due) {
 				due = e.ended
 			}
-		case overlap == task.OverlapSkip:
+		case r.Overlap == task.OverlapSkip:
 			e.looked = false
 			return e.pass(e.table.Last(e.base(), now)), true
-		case overlap == task.OverlapReplace && e.cancelled != r.Task:
+		case r.Overlap == task.OverlapReplace && e.cancelled != r.Task:
 			return Step{Kind: Cancel, Record: r, Task: r.Task}, true
 		default:
 			e.looked = false
@@ -95,7 +91,7 @@ func (e *entry) step(now time.Time) (Step, bool) {
 	switch late := now.Sub(due) > missedAfter; {
 	case late && r.Missed == task.MissedSkip:
 		return e.pass(e.lastMissed(now)), true
-	case late, overlap == task.OverlapQueue, overlap == task.OverlapReplace:
+	case late, r.Overlap == task.OverlapQueue, r.Overlap == task.OverlapReplace:
 		at = e.table.Last(e.base(), now) // one task covers all due occurrences
 	}
 	r.Last, r.Task, r.Earlier, r.Error = at, "", "", ""

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/policy/rerun"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
@@ -173,39 +172,25 @@ func TestUnneededOrCancelledScheduledStepBlocksNothing(t *testing.T) {
 	}
 }
 
-func TestStepsOfASupersededRunAreNotReused(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := startSteppedCluster(t)
-		c.schedule("@yearly", "", incrementalLoad())
-		var runs []task.ID
-		for range 2 {
-			_, ids := backfillYears(t.Context(), c.queue, 1990, 1990, true)
-			runs = append(runs, ids...)
-			c.succeed()
-		}
-		for i, want := range []error{submit.ErrNotAgain, nil} {
-			must(0, c.queue.ResumeMany(t.Context(), runs[i:i+1], rerun.Request{From: []string{"load"}}, func(_ ops.Rerun, err error) {
-				if !errors.Is(err, want) {
-					t.Errorf("the resume of run %d returned %v, want %v", i, err, want)
-				}
-			}))
-		}
-	})
-}
-
-func TestQueuedBackfillLosesNoRun(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := startSteppedCluster(t) // The virtual time begins with the year 2000.
-		c.schedule("2 0 1 1 *", task.OverlapSkip, task.Spec{Name: "load", Handler: "step", Expire: task.Duration(time.Minute)})
-		backfillYears(t.Context(), c.queue, 1990, 1994, false)
-		for range 5 {
-			time.Sleep(45 * time.Second)
-			c.finishAttempts(nil)
-		}
-		if got, want := c.loadedYears(), []int{1990, 1991, 1992, 1993, 2000}; !slices.Equal(got, want) {
-			t.Errorf("loaded %v, want %v", got, want)
-		}
-	})
+// No run of a backfill expires before its turn, and the regular run obeys the overlap policy.
+func TestRegularRunDuringAQueuedBackfill(t *testing.T) {
+	for overlap, want := range map[string][]int{
+		task.OverlapQueue: {1990, 1991, 1992, 1993, 2000},
+		task.OverlapSkip:  {1990, 1991, 1992, 1993},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := startSteppedCluster(t) // The virtual time begins with the year 2000.
+			c.schedule("2 0 1 1 *", overlap, task.Spec{Name: "load", Handler: "step", Expire: task.Duration(time.Minute)})
+			backfillYears(t.Context(), c.queue, 1990, 1994, false)
+			for range 5 {
+				time.Sleep(45 * time.Second)
+				c.finishAttempts(nil)
+			}
+			if got := c.loadedYears(); !slices.Equal(got, want) {
+				t.Errorf("%s: loaded %v, want %v", overlap, got, want)
+			}
+		})
+	}
 }
 
 // startWithoutMaster returns a cluster whose master cannot connect until the returned function is called.

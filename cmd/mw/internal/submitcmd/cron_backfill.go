@@ -79,7 +79,7 @@ func backfill(c *cli.Context, client ops.Queue, name string) error {
 	}
 	if err == nil && omitted < len(times) {
 		warnOfOtherTimes(c, client, name, b, times)
-		warnOfOverlap(s, len(times)-omitted)
+		warnOfOverlap(s)
 	}
 	return err
 }
@@ -100,18 +100,18 @@ func warnOfOtherTimes(c *cli.Context, client ops.Queue, name string, b ops.Backf
 	}
 }
 
-// warnOfOverlap explains how a backfill interferes with the schedule's regular runs, given its number of runs.
-func warnOfOverlap(s ops.Schedule, runs int) {
+// warnOfOverlap explains how a backfill interferes with the schedule's regular runs.
+func warnOfOverlap(s ops.Schedule) {
 	if len(s.Next) == 0 {
 		return
 	}
 	next := s.Next[0].Format(time.RFC3339)
-	switch {
-	case s.Overlap == task.OverlapQueue, s.Overlap == task.OverlapSkip && runs > 1:
+	switch s.Overlap {
+	case task.OverlapQueue:
 		console.Notef("the regular run at %s waits for the backfill; if further runs become due meanwhile, only the latest runs, so backfill the others afterwards", next)
-	case s.Overlap == task.OverlapSkip:
+	case task.OverlapSkip:
 		console.Notef("--overlap skip drops the regular runs that are due before the backfill ends (next: %s); backfill those times afterwards", next)
-	case s.Overlap == task.OverlapReplace:
+	case task.OverlapReplace:
 		console.Notef("with --overlap replace, the regular run at %s cancels the rest of the backfill; pause the schedule to prevent that", next)
 	}
 }
