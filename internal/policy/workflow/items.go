@@ -192,26 +192,44 @@ func UsesPositions(spec task.Spec) bool {
 	if before, script, isBound := strings.Cut(spec.Shell, BindItem); isBound && !shellsyntax.ReadsArguments(script) {
 		spec.Shell = before + script
 	}
+	return slices.ContainsFunc(placeholderTexts(spec), positionPlaceholder().MatchString)
+}
+
+// placeholderTexts returns the parts of a spec in which a worker expands placeholders.
+func placeholderTexts(spec task.Spec) []string {
 	texts := append([]string{spec.Shell}, spec.Argv...)
 	if spec.Inputs != nil {
 		texts = append(texts, spec.Inputs.ElementPaths...)
 	}
-	return slices.ContainsFunc(texts, positionPlaceholder().MatchString)
+	return texts
 }
 
-// checkFieldOrder returns an error if a position would stand for different fields in different objects.
+// numberedPlaceholder matches the placeholders that need a field at a certain position, such as {2}.
+var numberedPlaceholder = lazyregexp.New(`(?:^|[^$])\{-?\d+(?:/\.|//|/|\.)?\}`)
+
+// checkFieldOrder returns an error if a position would stand for different fields in different objects. An object
+// may omit the last fields, which are then optional arguments, unless the command has a numbered placeholder.
 func checkFieldOrder(spec task.Spec, items []json.RawMessage) error {
 	isObject := func(item json.RawMessage) bool { return item[0] == '{' }
-	first := slices.IndexFunc(items, isObject)
-	if first < 0 || !UsesPositions(spec) {
+	longest := slices.IndexFunc(items, isObject)
+	if longest < 0 || !UsesPositions(spec) {
 		return nil
 	}
-	want, _, _ := array.Columns(items[first]) // CheckItems reports an invalid item.
+	needsAll := slices.ContainsFunc(placeholderTexts(spec), numberedPlaceholder().MatchString)
+	want, _, _ := array.Columns(items[longest]) // CheckItems reports an invalid item.
 	for i, item := range items {
-		if names, _, _ := array.Columns(item); isObject(item) && !slices.Equal(names, want) {
+		if !isObject(item) {
+			continue
+		}
+		names, _, _ := array.Columns(item)
+		shared := min(len(names), len(want))
+		if !slices.Equal(names[:shared], want[:shared]) || needsAll && len(names) != len(want) {
 			return fmt.Errorf("the command receives fields by position, but item %d has the fields %.100s and item %d has %.100s; "+
 				"read them by name instead, from MW_FIELD_name or MW_ITEM_JSON in a script",
-				first+FirstElement, strings.Join(want, ", "), i+FirstElement, strings.Join(names, ", "))
+				longest+FirstElement, strings.Join(want, ", "), i+FirstElement, strings.Join(names, ", "))
+		}
+		if len(names) > len(want) {
+			longest, want = i, names
 		}
 	}
 	return nil

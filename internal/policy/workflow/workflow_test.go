@@ -120,6 +120,10 @@ func TestCheckItems(t *testing.T) {
 		{"echo {value}", `["a"]`, "item 1 is not a JSON object"},
 		{"echo {}", `["a", []]`, "item 2 is empty"},
 		{"echo {}", `[{}]`, "item 1 is empty"},
+		{"resize {}", `[{"file":1},{"file":2,"width":3},{"file":4}]`, ""},
+		{"resize {}", `[{"file":1},{"file":2,"width":3},{"file":4,"height":5}]`, "item 2 has the fields file, width and item 3 has file, height"},
+		{"resize {}", `[{"file":1,"width":2},{"width":3}]`, "receives fields by position"},
+		{"resize {1} {2}", `[{"file":1,"width":2},{"file":3}]`, "receives fields by position"},
 	} {
 		items, _ := Items([]byte(c.result))
 		for _, spec := range []task.Spec{{Shell: c.command}, {Argv: strings.Fields(c.command)}} {
