@@ -3,6 +3,7 @@ package repair
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,9 +12,11 @@ import (
 	"github.com/mwqueue/mw/internal/client/read"
 	"github.com/mwqueue/mw/internal/policy/rerun"
 	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 )
 
 // A repetition describes the manual retries of a step that had already succeeded. An outcome ignores such retries,
@@ -187,8 +190,9 @@ func (c *Repairer) mayHaveResults(ctx context.Context, ids ...task.ID) (found bo
 }
 
 // withNewestInputs makes the retry of a step depend on the retries that have repeated its successful dependencies.
-// An array keeps the source of its items, so its retry is refused if the list has changed.
-func (c *Repairer) withNewestInputs(ctx context.Context, spec task.Spec) (task.Spec, error) {
+// An array keeps the source of its items. If the list has changed, the retry is therefore refused, unless it only
+// completes the array's unsuccessful elements.
+func (c *Repairer) withNewestInputs(ctx context.Context, spec task.Spec, onlyCompletes bool) (task.Spec, error) {
 	if spec.StepOf == "" || len(spec.After) == 0 {
 		return spec, nil
 	}
@@ -218,17 +222,20 @@ func (c *Repairer) withNewestInputs(ctx context.Context, spec task.Spec) (task.S
 			if a.Task != input.ID || rep.newest.ID == "" {
 				continue
 			}
-			if a.Each != task.EachItem || spec.Array == nil {
+			switch {
+			case a.Each != task.EachItem || spec.Array == nil:
 				spec.After[i].Task = rep.newest.ID
-			} else if err := c.checkSameItems(ctx, spec, input.ID, rep.newest); err != nil {
-				return spec, err
+			case !onlyCompletes:
+				if err := c.checkSameItems(ctx, spec, input.ID, rep.newest); err != nil {
+					return spec, err
+				}
 			}
 		}
 	}
 	return spec, nil
 }
 
-// checkSameItems refuses the retry of a fan-out if a successful retry of its source has produced another list.
+// checkSameItems refuses the retry of a fan-out if a successful retry of its source has produced other items.
 func (c *Repairer) checkSameItems(ctx context.Context, fanOut task.Spec, source task.ID, repeated read.Task) error {
 	if repeated.State != string(task.StatusDone) {
 		return nil
@@ -237,6 +244,26 @@ func (c *Repairer) checkSameItems(ctx context.Context, fanOut task.Spec, source 
 	if err != nil || !differs {
 		return err
 	}
-	const format = `%s %w: %s has changed its list of items; to run the new list, use "mw resume --from %s %s"`
-	return fmt.Errorf(format, fanOut.RetryOf, read.ErrNotAgain, repeated.ID, fanOut.Step, fanOut.StepOf.Short())
+	old, err := c.client.Task(ctx, source)
+	if err != nil && !errors.Is(err, taskstore.ErrNoTask) {
+		return err
+	}
+	if haveSameItems(old.Last.Result, repeated.Last.Result) {
+		return nil
+	}
+	const format = `%s %w: %s has changed its list of items; use "mw resume --from %s %s" for the new list, or "mw retry %s" for the old list`
+	elements := RangeName(fanOut.RetryOf, *fanOut.Array, array.Range{Last: fanOut.Array.Count - 1})
+	return fmt.Errorf(format, fanOut.RetryOf, read.ErrNotAgain, repeated.ID, fanOut.Step, fanOut.StepOf.Short(), elements)
+}
+
+// haveSameItems reports whether two results list the same items, in any order. An empty result matches nothing,
+// because a record omits a large result.
+func haveSameItems(first, second []byte) bool {
+	sorted := func(result []byte) []json.RawMessage {
+		items, _ := workflow.Items(result) // An invalid list has no items.
+		slices.SortFunc(items, func(a, b json.RawMessage) int { return bytes.Compare(a, b) })
+		return items
+	}
+	items := sorted(first)
+	return len(items) > 0 && slices.EqualFunc(items, sorted(second), func(a, b json.RawMessage) bool { return bytes.Equal(a, b) })
 }

@@ -75,12 +75,8 @@ func (c *Repairer) Resubmit(ctx context.Context, original, spec task.Spec, e cre
 }
 
 // resubmitWorkflow submits a new run of the workflow "original". The plan of the spec holds the steps that run
-// again, unless the master is to create the steps. A dry run only checks the schedule's rules, and returns no handle.
-func (c *Repairer) resubmitWorkflow(ctx context.Context, original, spec task.Spec, reused []task.ID, hasSteps, dryRun bool) (h Ref, err error) {
-	guards, err := c.scheduleGuards(ctx, &spec, len(reused) > 0)
-	if err != nil || dryRun {
-		return Ref{}, err
-	}
+// again, unless the master is to create the steps.
+func (c *Repairer) resubmitWorkflow(ctx context.Context, original, spec task.Spec, reused []task.ID, hasSteps bool, guards []create.Guard) (h Ref, err error) {
 	// A unique key prevents two concurrent reruns.
 	spec.Key, spec.Unique = "mw:rerun:"+string(spec.RetryRoot), true
 	if original.Unique {
@@ -124,7 +120,7 @@ func (runs scheduleRuns) add(schedule string, id task.ID) {
 }
 
 // scheduleGuards returns the guards of a retry's schedule, or an error if one of them already refuses the retry.
-func (c *Repairer) scheduleGuards(ctx context.Context, retry *task.Spec, reusesSteps bool) ([]create.Guard, error) {
+func (c *Repairer) scheduleGuards(ctx context.Context, retry *task.Spec, reusesData bool) ([]create.Guard, error) {
 	if retry.Schedule == "" {
 		return nil, nil
 	}
@@ -136,8 +132,8 @@ func (c *Repairer) scheduleGuards(ctx context.Context, retry *task.Spec, reusesS
 		return nil, nil
 	}
 	var guards []create.Guard
-	if (reusesSteps || isForMissingWork(ctx)) && !retry.ScheduledAt.IsZero() && pastruns.IsScheduled(s, retry.ScheduledAt) {
-		isMissing := func(ctx context.Context) error { return c.checkTimeIsMissing(ctx, s, retry, reusesSteps) }
+	if (reusesData || isForMissingWork(ctx)) && !retry.ScheduledAt.IsZero() && pastruns.IsScheduled(s, retry.ScheduledAt) {
+		isMissing := func(ctx context.Context) error { return c.checkTimeIsMissing(ctx, s, retry, reusesData) }
 		if err := isMissing(ctx); err != nil {
 			return nil, err
 		}

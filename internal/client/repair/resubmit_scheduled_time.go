@@ -23,8 +23,8 @@ func isForMissingWork(ctx context.Context) bool { return ctx.Value(missingWorkKe
 
 // checkTimeIsMissing refuses a retry if a later run from another family, such as a backfill, has succeeded for the
 // same scheduled time or is unfinished. It allows the retry of a successful run, which is a deliberate repetition,
-// unless the retry reuses steps, whose results the later run has replaced.
-func (c *Repairer) checkTimeIsMissing(ctx context.Context, s task.Schedule, retry *task.Spec, reusesSteps bool) error {
+// unless the retry reuses data that the later run has replaced.
+func (c *Repairer) checkTimeIsMissing(ctx context.Context, s task.Schedule, retry *task.Spec, reusesData bool) error {
 	root := cmp.Or(retry.RetryRoot, retry.RetryOf)
 	template, _ := task.ParseSpec([]byte(s.Spec))
 	var runs pastruns.Index
@@ -43,7 +43,7 @@ func (c *Repairer) checkTimeIsMissing(ctx context.Context, s task.Schedule, retr
 		if !t.Ended.IsZero() {
 			run.Status = task.Status(t.State)
 		}
-		if run.ID == retry.RetryOf && run.Status == task.StatusDone && !reusesSteps {
+		if run.ID == retry.RetryOf && run.Status == task.StatusDone && !reusesData {
 			return nil
 		}
 		runs.Add(run)

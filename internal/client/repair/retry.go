@@ -296,7 +296,8 @@ func (r *retrier) prepare(ctx context.Context, t read.Task) (task.Spec, error) {
 			spec.RetryFresh = true
 		}
 	}
-	if spec, err = r.withNewestInputs(ctx, spec); err != nil {
+	onlyCompletes := r.matched && !r.repeats(t.ID) && t.State != string(task.StatusDone)
+	if spec, err = r.withNewestInputs(ctx, spec, onlyCompletes); err != nil {
 		return spec, err
 	}
 	return r.renewDependencies(ctx, r.change(t, spec), r.retries)

@@ -45,7 +45,17 @@ func (c *Repairer) Workflow(ctx context.Context, id task.ID, how rerun.Request) 
 		plan = slices.Insert(plan, 0, whole)
 	}
 	ctx = context.WithValue(caller.Inheriting(ctx), correctionKey{}, r.key)
-	h, err := c.resubmitWorkflow(ctx, r.old.Spec, spec, r.reused, len(r.steps) > 0, r.DryRun)
+	reusesData := false
+	if spec.Schedule != "" {
+		if reusesData, err = r.reusesData(ctx); err != nil {
+			return Ref{}, nil, err
+		}
+	}
+	guards, err := c.scheduleGuards(ctx, &spec, reusesData)
+	if err != nil || r.DryRun {
+		return Ref{}, plan, err
+	}
+	h, err := c.resubmitWorkflow(ctx, r.old.Spec, spec, r.reused, len(r.steps) > 0, guards)
 	return h, plan, err
 }
 
@@ -163,6 +173,32 @@ func (r *workflowRepair) build(ctx context.Context, plan []rerun.Decision) (spec
 		spec.After, err = r.renew(ctx, r.old.ID, spec.After)
 	}
 	return spec, err
+}
+
+// reusesData reports whether the new run may keep a result, or inherit files, from a step that it reuses.
+func (r *workflowRepair) reusesData(ctx context.Context) (bool, error) {
+	var arrays []task.ID
+	for _, s := range r.steps {
+		last := s.old.Last
+		switch {
+		case s.action != rerun.Reuse:
+			if s.inheritsFiles() && len(r.reused) > 0 {
+				return true, nil
+			}
+		case s.reusedAs() != s.old.ID, rerun.Earlier(s.old.ID, s.old.Spec) != "": // Another task holds the data.
+			return true, nil
+		case s.old.Spec.Array != nil:
+			arrays = append(arrays, s.old.ID)
+		case len(last.Result) > 0, last.ResultBytes > 0:
+			return true, nil
+		case s.old.State == string(task.StatusDone) && last.Outcome == "": // The attempt's record is gone.
+			return true, nil
+		}
+	}
+	if len(arrays) == 0 {
+		return false, nil
+	}
+	return r.c.mayHaveResults(ctx, arrays...)
 }
 
 // findRun sets r.old and returns its steps. A resume starts from the newest run that has steps, and a
