@@ -2,10 +2,12 @@ package option
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 	"testing"
 
 	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/internal/record/gnuenv"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -36,6 +38,30 @@ func TestArrayScriptMatchesItsKeyWithoutTheArgument(t *testing.T) {
 		forms, want := workflow.KeyForms(wrap(bound)), wrap(released).Encode()
 		if !slices.ContainsFunc(forms, func(form task.Spec) bool { return bytes.Equal(form.Encode(), want) }) {
 			t.Errorf("none of %d forms is %s", len(forms), want)
+		}
+	}
+}
+
+func TestGNUArrayMatchesItsKeyWithoutTheCallersShell(t *testing.T) {
+	released := task.Spec{Shell: "gzip {}", Array: &task.Array{Count: 2}, OnFailure: &task.Spec{Shell: "alert"}}
+	for _, c := range []struct {
+		shell   string
+		env     map[string]string
+		matches bool
+	}{
+		{"bash", map[string]string{gnuenv.ImpliedShellVariable: "1"}, true},
+		{"sh", nil, true},
+		{"bash", nil, false},
+	} {
+		spec := task.Spec{Shell: released.Shell, Interpreter: c.shell, Array: released.Array}
+		spec.Env = map[string]string{gnuenv.SequenceVariable: "", gnuenv.SlotVariable: ""}
+		maps.Copy(spec.Env, c.env)
+		spec.OnFailure = &task.Spec{Shell: "alert", Interpreter: c.shell, Env: c.env}
+		isReleased := func(form task.Spec) bool {
+			return bytes.Equal(form.WithRequires().Encode(), released.WithRequires().Encode())
+		}
+		if got := slices.ContainsFunc(workflow.KeyForms(spec.WithRequires()), isReleased); got != c.matches {
+			t.Errorf("%s with %v: matches = %v, want %v", c.shell, c.env, got, c.matches)
 		}
 	}
 }

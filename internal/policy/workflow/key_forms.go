@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mwqueue/mw/internal/record/gnuenv"
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/task"
 )
@@ -12,18 +13,50 @@ import (
 // KeyForms returns the specs that earlier versions may have built from the same input, the most likely first. The
 // digests of their idempotency keys must stay valid. The result is empty if no difference can apply.
 func KeyForms(spec task.Spec) []task.Spec {
-	forms := commandForms(spec)
-	unbound, differs := withoutNumberArgument(spec)
-	if !differs {
+	forms, released := commandForms(spec), gnuForms(spec)
+	if unbound, differs := withoutNumberArgument(spec); differs {
+		released = append(released, unbound)
+	}
+	if len(released) == 0 {
 		return forms
 	}
 	if len(forms) == 0 {
 		forms = append(forms, spec)
 	}
-	if len(spec.Requires) > 0 {
-		unbound.Requires = requiresOf(unbound, spec)
+	for _, form := range released {
+		if len(spec.Requires) > 0 {
+			form.Requires = requiresOf(form, spec)
+		}
+		forms = append(append(forms, form), commandForms(form)...)
 	}
-	return append(append(forms, unbound), commandForms(unbound)...)
+	return forms
+}
+
+// gnuForms returns the forms of version 1.2.0, in which "mw each --gnu" neither requests GNU parallel's variables
+// nor chooses the caller's shell. A spec does not record whether the shell "sh" was implied, so it has both forms.
+func gnuForms(spec task.Spec) []task.Spec {
+	if value, isSet := spec.Env[gnuenv.SequenceVariable]; !isSet || value != "" {
+		return nil
+	}
+	spec.Env = maps.Clone(spec.Env)
+	delete(spec.Env, gnuenv.SequenceVariable)
+	delete(spec.Env, gnuenv.SlotVariable)
+	plain := withoutImpliedShell(&spec)
+	plain.OnSuccess, plain.OnFailure = withoutImpliedShell(spec.OnSuccess), withoutImpliedShell(spec.OnFailure)
+	return []task.Spec{*plain, spec}
+}
+
+// withoutImpliedShell returns a copy of a spec that lacks the caller's shell. It returns nil for nil.
+func withoutImpliedShell(spec *task.Spec) *task.Spec {
+	if spec == nil {
+		return nil
+	}
+	form := *spec
+	if form.Interpreter == "sh" || form.Env[gnuenv.ImpliedShellVariable] != "" {
+		form.Interpreter, form.Env = "", maps.Clone(form.Env)
+		delete(form.Env, gnuenv.ImpliedShellVariable)
+	}
+	return &form
 }
 
 // withoutNumberArgument returns the form of version 1.2.0, which passes no argument to the script of an "array".
