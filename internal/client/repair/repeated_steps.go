@@ -190,9 +190,9 @@ func (c *Repairer) mayHaveResults(ctx context.Context, ids ...task.ID) (found bo
 }
 
 // withNewestInputs makes the retry of a step depend on the retries that have repeated its successful dependencies.
-// An array keeps the source of its items. If the list has changed, the retry is therefore refused, unless it only
-// completes the array's unsuccessful elements.
-func (c *Repairer) withNewestInputs(ctx context.Context, spec task.Spec, onlyCompletes bool) (task.Spec, error) {
+// An array keeps the source of its items. If the list has changed, the retry is therefore refused, unless it is
+// limited to selected elements, such as the unsuccessful ones.
+func (c *Repairer) withNewestInputs(ctx context.Context, spec task.Spec, selectsElements bool) (task.Spec, error) {
 	if spec.StepOf == "" || len(spec.After) == 0 {
 		return spec, nil
 	}
@@ -225,7 +225,7 @@ func (c *Repairer) withNewestInputs(ctx context.Context, spec task.Spec, onlyCom
 			switch {
 			case a.Each != task.EachItem || spec.Array == nil:
 				spec.After[i].Task = rep.newest.ID
-			case !onlyCompletes:
+			case !selectsElements:
 				if err := c.checkSameItems(ctx, spec, input.ID, rep.newest); err != nil {
 					return spec, err
 				}

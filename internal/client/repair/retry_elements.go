@@ -79,7 +79,7 @@ func (c *Repairer) RetryElements(ctx context.Context, s *Selection, changes ...r
 		err = newStepResolver(c).checkCurrent(ctx, read.Task{ID: s.ID, Spec: a.Spec})
 	}
 	if err == nil {
-		spec, err = c.withNewestInputs(ctx, spec)
+		spec, err = c.withNewestInputs(ctx, spec, true)
 	}
 	if err == nil {
 		spec, err = c.renewDependencies(ctx, spec, make(map[task.ID]task.ID))

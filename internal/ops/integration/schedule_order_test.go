@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/rerun"
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
