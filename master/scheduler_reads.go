@@ -13,6 +13,8 @@ import (
 	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/internal/record/bulk"
 	"github.com/mwqueue/mw/internal/record/keylimit"
+	"github.com/mwqueue/mw/internal/security/formerowner"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master/board"
@@ -62,15 +64,45 @@ func (r reader) answerAll(ctx context.Context, questions []board.Question, answe
 			parseStatus(status, &result.answer)
 		} else if !r.answerFromFirst(q, first, &result.answer) {
 			*result, done = readResult{}, done[:len(done)-1]
-			rest.Go(func() { answers <- []readResult{{*q, r.answer(ctx, *q, *first)}} })
+			rest.Go(func() { answers <- r.withHolders(ctx, []readResult{{*q, r.answer(ctx, *q, *first)}}) })
 		}
 	}
 	if len(done) > 0 {
-		answers <- done
+		answers <- r.withHolders(ctx, done)
 	} else {
 		recycle(done)
 	}
 	rest.Wait()
+}
+
+// withHolders applies [setHolders] to the given results, and returns them.
+func (r reader) withHolders(ctx context.Context, results []readResult) []readResult {
+	setHolders(ctx, r.s, results, func(result *readResult) *board.Answer { return &result.answer })
+	return results
+}
+
+// setHolders sets [board.Answer].Holder in the answers that need it. If the read fails, those answers become errors.
+func setHolders[T any](ctx context.Context, s *coordinator.Session, all []T, answerOf func(*T) *board.Answer) {
+	var answers []*board.Answer
+	var owners []string
+	for i := range all {
+		a := answerOf(&all[i])
+		if (a.Spec.OrderKey != "" || a.Spec.Singleton) && task.CheckOwner(a.Spec.Owner) == nil {
+			answers, owners = append(answers, a), append(owners, a.Spec.Owner)
+		}
+	}
+	if len(answers) == 0 {
+		return
+	}
+	slices.Sort(owners)
+	removals, err := formerowner.ReadEach(ctx, s, slices.Compact(owners))
+	for _, a := range answers {
+		if err != nil {
+			*a = board.Answer{Err: err}
+		} else {
+			a.Holder = removals[a.Spec.Owner].HolderOfTask(a.Spec.Owner, a.Submitted, seal.TokenOf(a.Spec.Seal))
+		}
+	}
 }
 
 // readStatusesOnStandby reads, in one round trip, the statuses of the tasks whose znodes have children. It returns

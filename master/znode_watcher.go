@@ -51,7 +51,7 @@ type watcher struct {
 func (f *watcher) run(ctx context.Context) {
 	f.wg.Go(func() {
 		for e := range f.s.FollowTasksAndRead(ctx, f.leads.Load) {
-			read := tasksRead(e.Read)
+			read := f.withHolders(ctx, tasksRead(e.Read))
 			f.send(ctx, func(b *board.Board) {
 				b.RootListed(task.TasksPath, e.Stat.Czxid)
 				if e.Whole {
@@ -83,6 +83,12 @@ func tasksRead(all map[string]coordinator.Got) []board.ReadTask {
 		}
 	}
 	return read
+}
+
+// withHolders applies [setHolders] to new tasks. It omits the tasks for which that fails, so they are read again.
+func (f *watcher) withHolders(ctx context.Context, read []board.ReadTask) []board.ReadTask {
+	setHolders(ctx, f.s, read, func(t *board.ReadTask) *board.Answer { return &t.Answer })
+	return slices.DeleteFunc(read, func(t board.ReadTask) bool { return t.Answer.Err != nil })
 }
 
 // mayLackKeyNode reports whether the master must check that a new task's idempotency key has a znode, which delays

@@ -186,6 +186,9 @@ func (c *Client) matchOnMaster(ctx context.Context, s *coordinator.Session, q Qu
 	if q.Name != "" || len(q.Labels) > 0 || q.Before != "" || q.matchesFinished() || !ofUnassigned {
 		return nil, false, nil
 	}
+	if q.Owner != "" && hasPredecessors(ctx) { // The master matches owners by name.
+		return nil, false, nil
+	}
 	next, stat, err := taskstore.Counter(ctx, s)
 	if err != nil || stat.NumChildren <= 2*read.NewestTasks {
 		return nil, false, err

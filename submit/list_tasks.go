@@ -156,6 +156,9 @@ func (c *Client) list(ctx context.Context, s *coordinator.Session, q Query) (Lis
 		return Listing{}, err
 	}
 	l := lister{q: q, assignments: assignments, Listing: Listing{Total: total}}
+	if l.omitted, err = omittedFrom(ctx, s, q); err != nil {
+		return Listing{}, err
+	}
 	if err := l.retried.AddUnindexed(ctx, s, &c.retries, q.Before); err != nil {
 		return Listing{}, err
 	}
@@ -176,6 +179,7 @@ func (c *Client) list(ctx context.Context, s *coordinator.Session, q Query) (Lis
 type lister struct {
 	Listing
 	q           Query
+	omitted     predecessors
 	assignments taskstore.Assignments
 	retried     repair.Index
 	bytes       int     // the approximate size of the listed tasks
@@ -202,7 +206,7 @@ func (l *lister) take(ctx context.Context, s *coordinator.Session, tasks []Task,
 			l.last = t.ID
 		}
 		switch {
-		case !l.q.matches(t):
+		case !l.q.matches(t), l.omitted.own(t):
 		case hasRoom || assigned && !l.q.hasFilter() && !l.isTooLarge():
 			if l.Tasks = append(l.Tasks, t); l.q.MaxBytes > 0 {
 				l.bytes += len(t.Spec.Encode())
@@ -343,11 +347,15 @@ func (c *Client) All(ctx context.Context, q Query) iter.Seq2[Task, error] {
 		var (
 			in          *generation
 			left        *taskIterator
+			omitted     predecessors
 			assignments taskstore.Assignments
 			listed      time.Time // when the assignments were read
 		)
 		err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
 			if in, err = c.creator.Generation(ctx, s); err != nil {
+				return err
+			}
+			if omitted, err = omittedFrom(ctx, s, q); err != nil {
 				return err
 			}
 			var ids []task.ID
@@ -386,7 +394,7 @@ func (c *Client) All(ctx context.Context, q Query) iter.Seq2[Task, error] {
 					if err := retried.Annotate(ctx, s, tasks); err != nil {
 						return err
 					}
-					tasks, filtered = slices.DeleteFunc(tasks, func(t Task) bool { return !q.matches(t) }), true
+					tasks, filtered = slices.DeleteFunc(tasks, func(t Task) bool { return !q.matches(t) || omitted.own(t) }), true
 				}
 				if q.Brief {
 					return nil

@@ -65,7 +65,7 @@ func (c *Client) sealHooks(ctx context.Context, spec task.Spec) (task.Spec, erro
 }
 
 // sealCopy updates the seal of a copy of a sealed task. If its owner submits the copy with another token, the
-// copy's attempts get the rights of that token.
+// copy's attempts get the rights of that token. The copy of a removed owner's task stays with that owner.
 func (c *Client) sealCopy(ctx context.Context, spec task.Spec) (task.Spec, error) {
 	if mayNeedRenewal(spec) {
 		found, err := c.byID(ctx, spec.RetryOf)
@@ -77,7 +77,15 @@ func (c *Client) sealCopy(ctx context.Context, spec task.Spec) (task.Spec, error
 		}
 	}
 	token := seal.SubmitterFrom(ctx).Token
-	if token == (seal.TokenID{}) || token == seal.TokenOf(spec.Seal) || caller.From(ctx).Name != spec.Owner {
+	if token == (seal.TokenID{}) || token == seal.TokenOf(spec.Seal) {
+		return spec, nil
+	}
+	switch former, isRemoved, err := c.removedOwnersToken(ctx, spec); {
+	case err != nil:
+		return spec, fmt.Errorf("submit: %w", err)
+	case isRemoved:
+		token = former
+	case caller.From(ctx).Name != spec.Owner:
 		return spec, nil
 	}
 	key, err := c.ensureSealKey(ctx)

@@ -80,7 +80,7 @@ func (w *Worker) verifyOwner(ctx context.Context, a *attempt) (err error) {
 
 // readSecrets reads the task's secrets. A private secret of the owner overrides a shared secret.
 func (a *attempt) readSecrets(ctx context.Context) error {
-	values, err := attempts.ReadSecrets(ctx, a.tasks, a.owner, a.spec)
+	values, err := attempts.ReadSecrets(ctx, a.session, a.task, a.owner, a.spec)
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/security/formerowner"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/pastruns"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -71,7 +74,7 @@ func (d Direct) Backfill(ctx context.Context, name string, b Backfill, report fu
 		return err
 	}
 	search := runSearch{d: d, schedule: name, unsuccessful: make(map[int64][]task.ID)}
-	if err := search.start(ctx); err != nil {
+	if err := search.start(ctx, s.Owner()); err != nil {
 		return err
 	}
 	if err := b.checkOutcomesKnown(&search.runs, times); err != nil {
@@ -132,15 +135,38 @@ func (b Backfill) checkOutcomesKnown(runs *pastruns.Index, times []time.Time) er
 type runSearch struct {
 	d        Direct
 	schedule string
+	removals formerowner.History // of the schedule's owner
 	runs     pastruns.Index
 	newest   task.ID // the newest run in the index
 
 	unsuccessful map[int64][]task.ID // the finished runs that have not succeeded, by scheduled time
 }
 
+// listed yields the runs that a listing shows, newest first. For a verified caller, it omits the runs of other
+// owners, including removed owners with the same name.
+func (r *runSearch) listed(ctx context.Context) iter.Seq2[Task, error] {
+	return func(yield func(Task, error) bool) {
+		for t, err := range ScheduleRuns(ctx, r.d, r.schedule, caller.From(ctx).Verified) {
+			isForeign := err == nil && t.Spec.Owner != "" && r.removals.HasTask(t.Submitted, seal.TokenOf(t.Spec.Seal))
+			if !isForeign && !yield(t, err) {
+				return
+			}
+		}
+	}
+}
+
 // start reads all runs, including the runs that have left the history.
-func (r *runSearch) start(ctx context.Context) error {
-	for t, err := range ScheduleRuns(ctx, r.d, r.schedule, caller.From(ctx).Verified) {
+func (r *runSearch) start(ctx context.Context, owner string) error {
+	if caller.From(ctx).Verified && task.CheckOwner(owner) == nil {
+		err := r.d.withSession(ctx, func(s *coordinator.Session) (err error) {
+			r.removals, err = formerowner.Read(ctx, s, owner, nil)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	for t, err := range r.listed(ctx) {
 		if err != nil {
 			return err
 		}
@@ -165,7 +191,7 @@ func (r *runSearch) start(ctx context.Context) error {
 // backfills run a time once, however quickly its run ends.
 func (r *runSearch) refresh(ctx context.Context) error {
 	var newest task.ID
-	for t, err := range ScheduleRuns(ctx, r.d, r.schedule, caller.From(ctx).Verified) {
+	for t, err := range r.listed(ctx) {
 		if err != nil {
 			return err
 		}

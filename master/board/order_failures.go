@@ -121,7 +121,7 @@ func (b *Board) failureRead(q Question, a *Answer) {
 	case s.OrderKey == "" || continuesOrder(s):
 		b.leaveOrder(u)
 	default:
-		e := b.joinOrder(u, s)
+		e := b.joinOrder(u, a)
 		e.fail()
 		e.hasJournal = a.HasJournal
 		delete(f.unverified, u)

@@ -77,12 +77,12 @@ func (t *orderTable) blocks(u Unit) bool {
 }
 
 // joinOrder registers a task that has an order key. It is idempotent.
-func (b *Board) joinOrder(u Unit, s *task.Spec) *orderedTask {
-	t := &b.order
+func (b *Board) joinOrder(u Unit, a *Answer) *orderedTask {
+	t, s := &b.order, &a.Spec
 	if e := t.tasks[u]; e != nil {
 		return e
 	}
-	key := orderKey{s.Owner, s.OrderKey}
+	key := orderKey{cmp.Or(a.Holder, s.Owner), s.OrderKey}
 	if t.groups[key] == nil {
 		t.groups[key] = &orderGroup{key: key}
 	}
@@ -117,7 +117,7 @@ func (b *Board) resetOrder() {
 
 // orderedTaskRead handles the read of an unfinished task that has an order key.
 func (b *Board) orderedTaskRead(u Unit, r *record, a *Answer) {
-	e := b.joinOrder(u, &a.Spec)
+	e := b.joinOrder(u, a)
 	e.started, e.mustRead, e.failed = r.holders > 0 || a.Attempts > 0, false, false
 	heap.Fix(&e.group.tasks, e.index)
 	b.orderChanged(e.group)

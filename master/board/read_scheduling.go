@@ -95,6 +95,10 @@ type Answer struct {
 	Paused     bool        // that znode records the pause of a workflow
 	Begun      bool        // the task is an array, and some elements have run or were cancelled
 
+	// Holder distinguishes Spec.Owner from other owners who have had that name. It is set only for order keys and
+	// singletons. If it is empty, Spec.Owner is used.
+	Holder string
+
 	// ReleasesOrder is true if an OrderBlock read has found a skipped step whose order key must be released.
 	ReleasesOrder bool
 

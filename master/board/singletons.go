@@ -1,9 +1,8 @@
 package board
 
 import (
+	"cmp"
 	"slices"
-
-	"github.com/mwqueue/mw/task"
 )
 
 // A singletonTable makes a task with task.Spec.BehindOlder wait for all older singletons with its owner and name.
@@ -36,12 +35,12 @@ func (t *singletonTable) blocks(u Unit, r *record) bool {
 }
 
 // joinSingletons registers an unfinished singleton. It is idempotent.
-func (b *Board) joinSingletons(u Unit, spec *task.Spec) {
-	t := &b.singletons
+func (b *Board) joinSingletons(u Unit, a *Answer) {
+	t, spec := &b.singletons, &a.Spec
 	if t.tasks[u] != nil || u.IsRange() {
 		return
 	}
-	s := &singleton{name: singletonName{spec.Owner, spec.Name}, waits: spec.BehindOlder}
+	s := &singleton{name: singletonName{cmp.Or(a.Holder, spec.Owner), spec.Name}, waits: spec.BehindOlder}
 	if s.waits {
 		s.after = b.barrierEnd()
 	}

@@ -207,7 +207,7 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 		b.orderedTaskRead(u, r, a)
 	}
 	if a.Spec.Singleton {
-		b.joinSingletons(u, &a.Spec)
+		b.joinSingletons(u, a)
 	}
 	b.joinRuns(u, &a.Spec)
 	return true

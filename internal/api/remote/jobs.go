@@ -298,7 +298,7 @@ func (w *Worker) load(ctx context.Context, j *job) error {
 	owner, err := attempts.VerifyOwner(ctx, w.s, &w.sealKey, j.spec)
 	if err == nil {
 		j.owner = owner
-		j.secrets, err = attempts.ReadSecrets(ctx, w.s, owner, j.spec)
+		j.secrets, err = attempts.ReadSecrets(ctx, w.s, j.task, owner, j.spec)
 	}
 	if _, refused := errors.AsType[attempts.Refusal](err); refused {
 		j.fault = err

@@ -64,7 +64,7 @@ func (c *call) checkScheduleOwner(ctx context.Context, name string) error {
 	case errors.Is(err, submit.ErrNoSchedule):
 		return nil
 	case err == nil && !c.caller.Owns(s.Spec.Owner):
-		return c.notOwner("the schedule "+name, s.Spec.Owner)
+		return fmt.Errorf("%w; all owners share one set of schedule names", c.notOwner("the schedule "+name, s.Spec.Owner))
 	}
 	return err
 }

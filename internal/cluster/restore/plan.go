@@ -179,7 +179,7 @@ func (p *Plan) Effects(name, address string) (effects []Effect) {
 	asOf := p.Credentials.Time.Local().Format(time.DateTime)
 
 	add("tasks", "from %s, as of %s; later tasks are lost, and unfinished tasks run again", p.Tasks.Name, p.Tasks.Time.Local().Format(time.DateTime))
-	add("credentials", "from %s, as of %s; any later revocation or removal is undone", p.Credentials.Name, asOf)
+	add("credentials", "from %s, as of %s; revocations and removals up to that time are kept, and any later ones are undone", p.Credentials.Name, asOf)
 	switch {
 	case !p.isAuthorityKnown:
 		add("authority", `from the backup; if you ran "mw cluster rotate" after %s, the revoked CA is valid again: `+
@@ -223,6 +223,8 @@ func (p *Plan) Effects(name, address string) (effects []Effect) {
 		add("stopped work", `runs again if it was stopped after %s; pass --paused, and repeat "mw token revoke --stop-work" and "mw owner rm"`, asOf)
 		add("secrets", "as of %s; repeat any later change of a secret, the seal key, the environment keys or the account mode", asOf)
 	}
+	add("settings", "as of %s; repeat any later change of a limit, a drain, a webhook rule, or a pause of a queue or schedule",
+		p.Tasks.Time.Local().Format(time.DateTime))
 	list("secrets", "changed or deleted after the backup, and return to their earlier values", p.changedSecrets())
 	list("keys", "stay replaced, so the restored tasks and schedules that depend on them must be submitted again", p.replacedKeys())
 	return effects

@@ -45,6 +45,11 @@ func TestEachRemovalStartsANewOwner(t *testing.T) {
 					t.Errorf("a token of %s belongs to %s, or %s owns its tasks", holder, got, want)
 				}
 			}
+			// The copy of an older task stays with its owner, even if no record lists the task's token.
+			standIn, isRemoved := g.removals.TokenForCopy(time.Now().Add(-time.Hour), seal.NewTokenID("unlisted"))
+			if got := g.removals.HolderOfTask("bob", time.Now(), standIn); got != "bob" || isRemoved != (want != "bob") {
+				t.Errorf("under %s, a copy of the first owner's task belongs to %s; removed: %t", want, got, isRemoved)
+			}
 			holders[rotated.ID], holders[g.ID] = want, want
 			time.Sleep(time.Minute)
 			check(store.RevokeToken(ctx, "laptop"))

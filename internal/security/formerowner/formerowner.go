@@ -27,6 +27,8 @@ const (
 type Record struct {
 	Time   time.Time `json:"-"`                // when the record was created, by the servers' clock
 	Tokens []string  `json:"tokens,omitempty"` // the IDs of the owner's tokens
+
+	standIn seal.TokenID // see [History.TokenForCopy]
 }
 
 // A History lists the removed owners of one name, oldest first.
@@ -48,8 +50,29 @@ func Read(ctx context.Context, s *coordinator.Session, name string, known Histor
 		}
 		r := Record{Time: stat.Ctime}
 		_ = json.Unmarshal(data, &r) // A damaged record still has its time.
+		r.standIn = seal.NewTokenID(pathOf(name, len(all)+1))
 		all = append(all, r)
 	}
+}
+
+// ReadEach returns the removals of several names. It takes one round trip if none of the names has been removed.
+func ReadEach(ctx context.Context, s *coordinator.Session, names []string) (map[string]History, error) {
+	paths := make([]string, len(names))
+	for i, name := range names {
+		paths[i] = pathOf(name, 1)
+	}
+	all := make(map[string]History)
+	for i, got := range s.GetEach(ctx, paths) {
+		if errors.Is(got.Err, coordinator.ErrNoNode) {
+			continue
+		}
+		removals, err := Read(ctx, s, names[i], nil)
+		if err != nil {
+			return nil, err
+		}
+		all[names[i]] = removals
+	}
+	return all, nil
 }
 
 // Names returns the names of all removed owners.
@@ -92,25 +115,56 @@ func Add(ctx context.Context, s *coordinator.Session, name string, tokens []stri
 // HasTask reports whether a task with the owners' name belongs to a removed owner. Such a task was submitted before the
 // last removal, or with a removed token, as a hook is. The token is zero if it is unknown.
 func (all History) HasTask(submitted time.Time, token seal.TokenID) bool {
-	return len(all) > 0 && (submitted.Before(all[len(all)-1].Time) || all.index(token.String()) >= 0)
+	return len(all) > 0 && all.predecessorsOf(submitted, token) < len(all)
 }
 
+// index returns the position of the removed owner who had a token, or -1.
 func (all History) index(token string) int {
-	return slices.IndexFunc(all, func(r Record) bool { return slices.Contains(r.Tokens, token) })
+	return slices.IndexFunc(all, func(r Record) bool { return slices.Contains(r.Tokens, token) || r.standIn.String() == token })
+}
+
+// predecessorsOf counts the owners who were removed before the owner of a task.
+func (all History) predecessorsOf(submitted time.Time, token seal.TokenID) int {
+	if i := all.index(token.String()); i >= 0 {
+		return i
+	}
+	if i := slices.IndexFunc(all, func(r Record) bool { return submitted.Before(r.Time) }); i >= 0 {
+		return i
+	}
+	return len(all)
 }
 
 // Holder identifies a token's owner uniquely, even if the owner's name was reused. The first owner is identified by
 // the name itself, and later owners by NAME#2, NAME#3 and so on.
 func (all History) Holder(name string, token seal.TokenID) string {
-	if len(all) == 0 {
-		return name
+	if i := all.index(token.String()); i >= 0 {
+		return holder(name, i)
 	}
-	predecessors := all.index(token.String())
-	switch predecessors {
-	case 0:
+	return holder(name, len(all))
+}
+
+// HolderOfTask is like [History.Holder], for the owner of a task. A later removal does not change the result.
+func (all History) HolderOfTask(name string, submitted time.Time, token seal.TokenID) string {
+	return holder(name, all.predecessorsOf(submitted, token))
+}
+
+func holder(name string, predecessors int) string {
+	if predecessors == 0 {
 		return name
-	case -1:
-		predecessors = len(all)
 	}
 	return name + "#" + strconv.Itoa(predecessors+1)
+}
+
+// TokenForCopy returns a token ID that keeps a new copy of a task with the task's removed owner. The result is false
+// if the owner has not been removed. A record does not list tokens that were revoked long before the removal, so each
+// record also has a stand-in ID, which belongs to no token.
+func (all History) TokenForCopy(submitted time.Time, token seal.TokenID) (seal.TokenID, bool) {
+	switch i := all.predecessorsOf(submitted, token); {
+	case i == len(all):
+		return token, false
+	case all.index(token.String()) >= 0:
+		return token, true
+	default:
+		return all[i].standIn, true
+	}
 }

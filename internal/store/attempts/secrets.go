@@ -10,7 +10,9 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/record/secret"
+	"github.com/mwqueue/mw/internal/security/formerowner"
 	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -19,11 +21,6 @@ type Refusal struct{ Err error }
 
 func (r Refusal) Error() string { return r.Err.Error() }
 func (r Refusal) Unwrap() error { return r.Err }
-
-// A Reader reads znodes.
-type Reader interface {
-	Get(ctx context.Context, path string) ([]byte, coordinator.Stat, error)
-}
 
 // VerifyOwner returns the owner of a sealed task, or "" if the task has no seal. It refuses an invalid seal.
 func VerifyOwner(ctx context.Context, s *coordinator.Session, keys *seal.KeyCache, spec task.Spec) (string, error) {
@@ -47,7 +44,48 @@ func VerifyOwner(ctx context.Context, s *coordinator.Session, keys *seal.KeyCach
 }
 
 // ReadSecrets returns a task's secrets by variable. A private secret of the verified owner overrides a shared secret.
-func ReadSecrets(ctx context.Context, s Reader, owner string, spec task.Spec) (map[string]string, error) {
+// The task of a removed owner gets only shared secrets, because the private secrets belong to a later owner.
+func ReadSecrets(ctx context.Context, s *coordinator.Session, id task.ID, owner string, spec task.Spec) (map[string]string, error) {
+	values, readErr := readSecrets(ctx, s, owner, spec)
+	if owner == "" || len(spec.Secrets) == 0 {
+		return values, readErr
+	}
+	// The removals are read after the secrets, so that no later owner can appear unnoticed.
+	isRemoved, err := hasRemovedOwner(ctx, s, id, spec)
+	if err != nil {
+		return nil, err
+	}
+	if !isRemoved {
+		return values, readErr
+	}
+	values, err = readSecrets(ctx, s, "", spec)
+	if missing, ok := errors.AsType[missingSecretError](err); ok {
+		const format = "the secret %s does not exist as a shared secret, and the task's owner %s was removed; submit a new task"
+		return nil, Refusal{fmt.Errorf(format, string(missing), owner)}
+	}
+	return values, err
+}
+
+func hasRemovedOwner(ctx context.Context, s *coordinator.Session, id task.ID, spec task.Spec) (bool, error) {
+	removals, err := formerowner.Read(ctx, s, spec.Owner, nil)
+	if err != nil || len(removals) == 0 {
+		return false, err
+	}
+	got := taskstore.Stats(ctx, s, id)[0]
+	if got.Err != nil && !errors.Is(got.Err, coordinator.ErrNoNode) { // A deleted task has the zero time, and gets no private secret.
+		return false, got.Err
+	}
+	return removals.HasTask(got.Stat.Ctime, seal.TokenOf(spec.Seal)), nil
+}
+
+// A missingSecretError holds the name of a shared secret that does not exist.
+type missingSecretError string
+
+func (e missingSecretError) Error() string {
+	return fmt.Sprintf(`the secret %s does not exist; create it with "mw secret set %[1]s" (private secrets require a task that was submitted with a token)`, string(e))
+}
+
+func readSecrets(ctx context.Context, s *coordinator.Session, owner string, spec task.Spec) (map[string]string, error) {
 	values := make(map[string]string, len(spec.Secrets))
 	for _, variable := range slices.Sorted(maps.Keys(spec.Secrets)) {
 		name := spec.Secrets[variable]
@@ -61,7 +99,7 @@ func ReadSecrets(ctx context.Context, s Reader, owner string, spec task.Spec) (m
 		case errors.Is(err, coordinator.ErrNoNode) && owner != "":
 			return nil, Refusal{fmt.Errorf(`the secret %s does not exist, neither for the owner %s nor as a shared secret; create it with "mw secret set %[1]s"`, name, owner)}
 		case errors.Is(err, coordinator.ErrNoNode):
-			return nil, Refusal{fmt.Errorf(`the secret %s does not exist; create it with "mw secret set %[1]s" (private secrets require a task that was submitted with a token)`, name)}
+			return nil, Refusal{missingSecretError(name)}
 		case errors.Is(err, coordinator.ErrNoAuth):
 			return nil, Refusal{fmt.Errorf("read the secret %s: %w", name, err)}
 		case err != nil:

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/security/formerowner"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/task"
 )
@@ -67,8 +69,16 @@ func update(ctx context.Context, s *coordinator.Session, term *coordinator.Term,
 	}
 	_, old := parse(data)
 	ledger, owner := old, schedule.Owner()
+	var removals formerowner.History
+	if task.CheckOwner(owner) == nil {
+		if removals, err = formerowner.Read(ctx, s, owner, nil); err != nil {
+			return err
+		}
+	}
 	for _, f := range runs {
-		if spec, _ := f.Known(); spec.Owner == owner || spec.Owner == "" || owner == "" {
+		spec, _ := f.Known()
+		isOwn := spec.Owner == owner && !removals.HasTask(f.Submitted, seal.TokenOf(spec.Seal))
+		if isOwn || spec.Owner == "" || owner == "" {
 			ledger = ledger.With(schedule, NewRun(f.ID, &spec, f.Status))
 		}
 	}

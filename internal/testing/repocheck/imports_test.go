@@ -7,7 +7,7 @@ import (
 )
 
 // sharedByRoles lists the packages that the master, the worker and the client may all import.
-const sharedByRoles = "internal/store/orderblock internal/policy/journal internal/store/durable internal/policy/lostfiles internal/policy/rerun internal/store/ledger internal/store/pastruns internal/store/nodes internal/launch/parent internal/data/blobstore internal/store/attempts internal/data/dependency internal/policy/retries internal/store/lookup internal/store/taskstore internal/policy/workflow coordinator task/... direct httpguard boottime machine metrics internal/security/certexpiry internal/sys/procmetrics internal/security/seal internal/store/webhooks"
+const sharedByRoles = "internal/store/orderblock internal/policy/journal internal/store/durable internal/policy/lostfiles internal/policy/rerun internal/store/ledger internal/store/pastruns internal/store/nodes internal/launch/parent internal/data/blobstore internal/store/attempts internal/data/dependency internal/policy/retries internal/store/lookup internal/store/taskstore internal/policy/workflow coordinator task/... direct httpguard boottime machine metrics internal/security/certexpiry internal/sys/procmetrics internal/security/seal internal/security/formerowner internal/store/webhooks"
 
 // importRules limits which packages of this module a package may import. Every rule that matches
 // a package applies to it. Test files are exempt.
@@ -19,7 +19,7 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{".", "submit worker internal/policy/journal internal/store/durable coordinator access task/... internal/policy/condition internal/store/attempts internal/policy/workflow internal/policy/retries internal/store/lookup internal/launch/parent internal/ops/children internal/ops/outbox internal/ops internal/api internal/api/client internal/api/runner internal/security/auth", "the library is built on the client and the worker"},
 	{"master/...", "master/... internal/policy/condition internal/policy/placement " + sharedByRoles, "roles import neither each other nor the server"},
 	{"submit/...", "submit/... internal/client/... internal/security/audit internal/policy/placement " + sharedByRoles, "roles import neither each other nor the server"},
-	{"worker/...", "worker/... internal/policy/placement internal/store/finish internal/launch/container internal/launch/step internal/store/endpoints internal/store/accounts internal/security/formerowner " + sharedByRoles, "roles import neither each other nor the server"},
+	{"worker/...", "worker/... internal/policy/placement internal/store/finish internal/launch/container internal/launch/step internal/store/endpoints internal/store/accounts " + sharedByRoles, "roles import neither each other nor the server"},
 	{"worker/guard", "boottime worker/account", "the task supervisor needs only the clock and Unix accounts"},
 	{"coordinator/...", "coordinator/... task httpguard zkserver/wire", "the coordinator shares only the wire format with the server"},
 	{"internal/ops/...", "internal/ops/... internal/client/... internal/data/inputs internal/security/audit internal/security/auth internal/policy/placement submit/... jobscript taskfile values " + sharedByRoles, "operations are built on the client"},
@@ -27,7 +27,7 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"internal/autoscale", "internal/policy/placement coordinator task metrics", "the autoscaler needs only a session and the placement rules"},
 	{"internal/store/taskstore", "internal/policy/journal internal/policy/placement internal/policy/workflow coordinator task/...", "all roles share the task store"},
 	{"internal/store/lookup", "internal/store/taskstore internal/policy/retries coordinator task/...", "all roles share the search for retries"},
-	{"internal/store/pastruns", "internal/store/lookup coordinator task/...", "the master and clients share the record of past runs"},
+	{"internal/store/pastruns", "internal/store/lookup internal/security/formerowner internal/security/seal coordinator task/...", "the master and clients share the record of past runs"},
 
 	{"internal/data/blobstore", "coordinator task/... direct metrics internal/store/attempts internal/store/taskstore internal/policy/journal", "every role uses the blob store"},
 

@@ -168,6 +168,10 @@ func (m *machine) checkUnchanged(name string, role enroll.Role, address string) 
 		return err
 	}
 	hint := fmt.Sprintf(`run "mw cluster remove %s" on a server, and then join again`, m.Name)
+	if name != m.Name {
+		hint = fmt.Sprintf("to rename this host, %s; if this host is a clone of %s, do not remove the original: "+
+			"stop mw here, delete %s, and join again", hint, m.Name, m.Dir)
+	}
 	if len(g.Members) == 1 && name == self.Name && role == m.Role {
 		hint = fmt.Sprintf(`stop this host, and run "mw cluster restore --address %s"`, address)
 	}

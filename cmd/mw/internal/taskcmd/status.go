@@ -2,6 +2,7 @@ package taskcmd
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/store/webhooks"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
@@ -115,7 +117,7 @@ func showStatus(c *cli.Context, client ops.Queue, selected selection, id task.ID
 		_, err := fmt.Fprintln(c.App.Writer, t.ID)
 		return err
 	}
-	if err := cmp.Or(printStatus(c.App.Writer, t, c.Bool("env")), printJournal(c.App.Writer, entries)); err != nil {
+	if err := cmp.Or(printStatus(c.Context, c.App.Writer, t, c.Bool("env")), printJournal(c.App.Writer, entries)); err != nil {
 		return err
 	}
 	switch {
@@ -238,7 +240,7 @@ func isIDList(arg string) bool {
 	return len(numbers) > 1 && strings.Trim(arg, "0123456789-,") == ""
 }
 
-func printStatus(w io.Writer, t ops.Details, env bool) error {
+func printStatus(ctx context.Context, w io.Writer, t ops.Details, env bool) error {
 	tw := console.NewTable(w)
 	field := tw.Field
 	field("id", string(t.ID))
@@ -325,6 +327,8 @@ func printStatus(w io.Writer, t ops.Details, env bool) error {
 		field("result", console.Abbreviate(string(last.Result), 400))
 		if last.ResultBytes > 0 && last.Artifacts.Result != "" {
 			field("result", fmt.Sprintf("%d bytes in the blob store; see \"mw results %s\"", last.ResultBytes, t.ID.Short()))
+		} else if last.ResultBytes > 0 && isPrivate(connect.Token(ctx), t.Owner) {
+			field("result", fmt.Sprintf("private: only the task's owner and administrators can read its %d bytes", last.ResultBytes))
 		} else if last.ResultBytes > 0 {
 			field("result", fmt.Sprintf("missing: it had %d bytes, and the history keeps only short results", last.ResultBytes))
 		}
@@ -362,6 +366,11 @@ func stderrEnd(id task.ID, a task.Attempt) (lines []string) {
 }
 
 // orderKeyText returns a task's order key. For a failed task, it adds the effect on later tasks.
+// isPrivate reports whether the API hides the data of an owner's tasks from a token. The zero token is a direct connection.
+func isPrivate(token auth.Token, owner string) bool {
+	return token.Role != "" && !(token.Role.Includes(auth.User) && token.Owns(owner))
+}
+
 func orderKeyText(t ops.Task) string {
 	if t.Spec.OrderKey == "" || t.Group != ops.GroupFailed || t.Spec.OrderContinue || t.Spec.AllowFailure {
 		return t.Spec.OrderKey

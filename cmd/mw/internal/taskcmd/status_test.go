@@ -42,7 +42,7 @@ func TestZnodeTextIsSanitized(t *testing.T) {
 		}},
 		{name: "status", lines: 9, print: func(b *strings.Builder) error {
 			cur := &ops.CurrentRun{Number: 2, Worker: evil, Assigned: now, Running: true}
-			return printStatus(b, ops.Details{Task: ops.NewTask(listed, now), Runs: []ops.Run{{Number: 1, Attempt: attempt}}, Current: cur}, true)
+			return printStatus(t.Context(), b, ops.Details{Task: ops.NewTask(listed, now), Runs: []ops.Run{{Number: 1, Attempt: attempt}}, Current: cur}, true)
 		}},
 		{name: "an error", lines: 1, print: func(b *strings.Builder) error {
 			cmdline.ReportError(b, t.Context(), errors.New("x: "+evil))

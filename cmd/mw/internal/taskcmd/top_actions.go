@@ -77,7 +77,7 @@ func (w *dashboard) status(ctx context.Context, row top.Row, to io.Writer) error
 	if err != nil {
 		return err
 	}
-	return printStatus(to, t, false)
+	return printStatus(ctx, to, t, false)
 }
 
 func (w *dashboard) cancel(ctx context.Context, row top.Row, to io.Writer) error {
