@@ -3,6 +3,7 @@ package master
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -54,7 +55,7 @@ func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, store
 	} else if err != nil {
 		return board.JobResult{}, err
 	}
-	if needsList(spec, f.Spec) && !isListOrNull(result) {
+	if needsList(spec, f.Spec) && isSingleValue(result) {
 		return fail("a fan-out needs a list, but the function returned a single value; return a list, such as list(result) for the keys of a dict")
 	}
 	items, err := workflow.ItemsFor(spec, result)
@@ -82,15 +83,18 @@ func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, store
 	return board.JobResult{}, err
 }
 
-// needsList reports whether a fan-out reads a Python function's result. That result is one JSON value, so its
-// lines are not items.
+// needsList reports whether a fan-out of a Python workflow reads a function's result, whose JSON text is not
+// an item.
 func needsList(fanOut, source task.Spec) bool {
 	_, isPython := fanOut.Env["MW_PYTHON_FAN_OUT"]
 	return isPython && source.Handler != ""
 }
 
-func isListOrNull(result []byte) bool {
-	return len(result) == 0 || bytes.HasPrefix(result, []byte("[")) || string(result) == "null"
+// isSingleValue reports whether a result is JSON, but neither a list nor null. A handler in another language may
+// return lines of text instead of JSON.
+func isSingleValue(result []byte) bool {
+	text := bytes.TrimSpace(result)
+	return !bytes.HasPrefix(text, []byte("[")) && string(text) != "null" && json.Valid(text)
 }
 
 // maxFanOutBytes is the size of the largest result that a task can fan out over.
