@@ -43,41 +43,42 @@ func (c *Repairer) ReplaceBlockers(ctx context.Context, run task.Spec, earlier [
 		}
 		old = append(old, tasks...)
 	}
-	old = slices.DeleteFunc(old, func(t read.Task) bool { return t.Spec.Owner != run.Owner })
+	places, err := c.placesOf(ctx, slices.DeleteFunc(old, func(t read.Task) bool { return t.Spec.Owner != run.Owner }))
+	if err != nil {
+		return run, false, err
+	}
 	if run.Workflow == nil {
 		plan := []task.Step{{Spec: run}}
-		_, err := c.takePlaces(ctx, plan, old)
+		_, err = rerun.TakePlaces(plan, places)
 		return plan[0].Spec, false, err
 	}
 	w := *run.Workflow
 	w.Plan, run.Workflow = slices.Clone(w.Plan), &w
-	changedStep, err := c.takePlaces(ctx, w.Plan, old)
-	if err != nil {
-		return run, false, err
+	if changedStep, err = rerun.TakePlaces(w.Plan, places); err == nil {
+		err = rerun.CheckOrder(w.Plan)
 	}
-	if err := rerun.CheckOrder(w.Plan); err != nil {
+	if err != nil {
 		return run, false, read.InvalidError(fmt.Sprintf(`%v, or repair the failed run with "mw resume"`, err))
 	}
 	return run, changedStep, nil
 }
 
-// takePlaces applies [rerun.TakePlaces] to the old tasks that have an order key.
-func (c *Repairer) takePlaces(ctx context.Context, plan []task.Step, old []read.Task) (changed bool, _ error) {
-	var places []rerun.Place
+// placesOf returns the places of the old tasks that have an order key.
+func (c *Repairer) placesOf(ctx context.Context, old []read.Task) (places []rerun.Place, _ error) {
 	for _, t := range old {
 		if t.ID == "" || t.Spec.OrderKey == "" {
 			continue
 		}
 		blocker, err := c.blockerOf(ctx, t.ID)
 		if err != nil {
-			return false, err
+			return nil, err
 		}
 		places = append(places, rerun.Place{
 			Key: t.Spec.OrderKey, Step: t.Spec.Step, Position: cmp.Or(orderPosition(&t.Spec), t.ID),
 			Task: cmp.Or(blocker, t.ID), Blocks: blocker != "",
 		})
 	}
-	return rerun.TakePlaces(plan, places), nil
+	return places, nil
 }
 
 // WithoutBlockedRuns removes the runs that cannot finish before a repair from a schedule's pending runs, which are

@@ -150,10 +150,14 @@ func (r *workflowRepair) build(ctx context.Context, plan []rerun.Decision) (spec
 		step.Spec.RetryFresh = s.old.ID != "" && s.action == rerun.Run && (step.Spec.AwaitsItems() || hasNewInput && (step.Spec.Array != nil || s.old.Spec.Array != nil))
 		steps, plan[i].Held, plan[i].At = append(steps, step), step.Spec.Held, step.Spec.At
 	}
-	if _, err := r.c.takePlaces(ctx, steps, r.dropped); err != nil {
+	places, err := r.c.placesOf(ctx, r.dropped)
+	if err != nil {
 		return spec, err
 	}
-	if err := rerun.CheckOrder(steps); err != nil {
+	if _, err = rerun.TakePlaces(steps, places); err == nil {
+		err = rerun.CheckOrder(steps)
+	}
+	if err != nil {
 		return spec, fmt.Errorf("%s %w: %w", r.old.ID, read.ErrNotAgain, err)
 	}
 	if spec = r.old.Spec.Again(r.old.ID); !r.All {

@@ -107,6 +107,8 @@ func TestLongChangedWorkflowRepairsABlockedKeyOrIsRefused(t *testing.T) {
 	fix := task.Step{Name: "fix", Spec: task.Spec{Handler: "step", OrderKey: "k"}, After: []task.StepAfter{{Step: 0}}}
 	extended.Workflow.Plan = slices.Insert(plan, 1, fix)
 	twoKeyed.Workflow.Plan[0].Spec.OrderKey = "k"
+	split := task.Spec{Workflow: &task.Workflow{Plan: slices.Clone(extended.Workflow.Plan)}}
+	split.Workflow.Plan[2].Name = "store"
 	repairs := map[string]func(*steppedCluster, task.ID, task.Spec) error{
 		"resume": func(c *steppedCluster, id task.ID, file task.Spec) (refusal error) {
 			must(0, c.queue.ResumeMany(c.t.Context(), []task.ID{id}, rerun.Request{File: &file}, func(_ ops.Rerun, err error) { refusal = err }))
@@ -123,6 +125,7 @@ func TestLongChangedWorkflowRepairsABlockedKeyOrIsRefused(t *testing.T) {
 	}{
 		"renamed step":    {incrementalLoad(), renamed, ""},
 		"two keyed steps": {twoKeyed, twoKeyed, ""},
+		"split step":      {incrementalLoad(), split, "keep the name of the blocking step"},
 		"new keyed step":  {incrementalLoad(), extended, "remove order-key from fix"},
 	} {
 		for name, repair := range repairs {

@@ -18,9 +18,10 @@ type Place struct {
 }
 
 // TakePlaces turns new steps into retries, so that they take the places of an earlier run in the order of each blocked
-// key. A step takes the place that has its name. A blocker whose name is gone passes its place to the first remaining
-// step with its key. TakePlaces reports whether it has changed a step.
-func TakePlaces(plan []task.Step, places []Place) (changed bool) {
+// key. A step takes the place that has its name. A blocker whose name is gone passes its place to a remaining step
+// with its key. TakePlaces reports whether it has changed a step. It returns an error if such steps outnumber those
+// blockers, because later runs would overtake the step that gets no place.
+func TakePlaces(plan []task.Step, places []Place) (changed bool, _ error) {
 	blocked := make(map[string]bool)
 	for _, p := range places {
 		blocked[p.Key] = blocked[p.Key] || p.Blocks
@@ -39,8 +40,17 @@ func TakePlaces(plan []task.Step, places []Place) (changed bool) {
 	}
 	assign(func(p Place, step *task.Step) bool { return p.Blocks && p.Step == step.Name })
 	assign(func(p Place, step *task.Step) bool { return p.Step == step.Name })
+	renamed := slices.DeleteFunc(slices.Clone(places), func(p Place) bool { return !p.Blocks || taken[p.Position] })
 	assign(func(p Place, _ *task.Step) bool { return p.Blocks })
-	return len(taken) > 0
+	for _, p := range renamed {
+		for i := range plan {
+			if step := &plan[i]; step.Spec.OrderKey == p.Key && positionOf(step) == "" {
+				const format = "%s blocks the order key %.60q, and several new steps, such as %s, could take its place; keep the name of the blocking step"
+				return false, fmt.Errorf(format, cmp.Or(p.Step, string(p.Task)), p.Key, step.Name)
+			}
+		}
+	}
+	return len(taken) > 0, nil
 }
 
 // CheckOrder returns an error if a step would hold its order key while it waits for a step that needs the key.
