@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -112,8 +113,11 @@ func (e elementSelection) logs(c *cli.Context, out *logOutput) error {
 
 // namesOneElement reports whether the arguments are the number of a single element, such as 42.7.
 func namesOneElement(args []string) bool {
+	if len(args) != 1 {
+		return false
+	}
 	s, err := array.ParseSelection(args[0])
-	return len(args) == 1 && err == nil && s.State == "" && s.First == s.Last
+	return err == nil && s.State == "" && s.First == s.Last
 }
 
 // singleLogs is like logs for one element, but also prints the output of its running attempt.
@@ -129,6 +133,11 @@ func (e elementSelection) singleLogs(c *cli.Context, out *logOutput) error {
 	switch {
 	case !c.Bool("follow"):
 		return p.Peek(c.Context)
+	case !c.Bool("live") && console.Width(c.App.Writer) == 0: // A program expects only the last attempt.
+		if console.Width(os.Stderr) > 0 {
+			console.Notef("hint: the output is printed when the element finishes; add --live to stream its attempts")
+		}
+		return p.FollowSelected(c.Context)
 	case !c.Bool("both"):
 		return p.Stream(c.Context)
 	}

@@ -33,8 +33,10 @@ instead, or --both to print both streams. For a running task, it prints the
 output so far. With --follow, it streams the output of every attempt until the
 task finishes.
 
-One element of a job array, such as 42.7, is printed likewise. For a whole array
-or several elements, each output is printed only after its attempt has finished.
+For one running element of a job array, such as 42.7, it also prints the output
+so far. --follow streams the element to a terminal. A file or pipe receives only
+the last attempt, unless you add --live. For a whole array or several elements,
+each output is printed only after its attempt has finished.
 
 The output is fetched from the worker that ran the task. By default, a worker
 keeps up to 1 GiB of output for one day. The last 16 KiB are also stored with
@@ -52,6 +54,7 @@ Examples:
    mw logs -f --stderr 42 | grep -i warning`,
 		Flags: slices.Concat([]cli.Flag{
 			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "stream the output until the task finishes"},
+			&cli.BoolFlag{Name: "live", Usage: "with --follow, stream the attempts of one array element even to a file or pipe"},
 			&cli.IntFlag{Name: "tail", Aliases: []string{"n"}, Usage: "print only the last `N` lines", DefaultText: "all"},
 			&cli.IntFlag{Name: "attempt", Usage: "print the output of attempt `N`", DefaultText: "the last attempt"},
 			&cli.BoolFlag{Name: "stderr", Usage: "print stderr instead of stdout"},
@@ -70,6 +73,8 @@ Examples:
 				return cmdline.Usagef(c, "--tail is %d, must be at least 0", c.Int("tail"))
 			case c.IsSet("tail") && c.Bool("follow"):
 				return cmdline.Usagef(c, "--tail cannot be combined with --follow, which streams the output from the start")
+			case c.Bool("live") && (!c.Bool("follow") || !namesOneElement(c.Args().Slice())):
+				return cmdline.Usagef(c, "--live requires --follow and one array element, such as 42.7")
 			case c.Bool("both") && c.Bool("stderr"):
 				return cmdline.Usagef(c, "--both cannot be combined with --stderr")
 			}
