@@ -365,12 +365,12 @@ func stderrEnd(id task.ID, a task.Attempt) (lines []string) {
 	return lines
 }
 
-// orderKeyText returns a task's order key. For a failed task, it adds the effect on later tasks.
 // isPrivate reports whether the API hides the data of an owner's tasks from a token. The zero token is a direct connection.
 func isPrivate(token auth.Token, owner string) bool {
 	return token.Role != "" && !(token.Role.Includes(auth.User) && token.Owns(owner))
 }
 
+// orderKeyText returns a task's order key. For a failed task, it adds the effect on later tasks.
 func orderKeyText(t ops.Task) string {
 	if t.Spec.OrderKey == "" || t.Group != ops.GroupFailed || t.Spec.OrderContinue || t.Spec.AllowFailure {
 		return t.Spec.OrderKey
