@@ -99,7 +99,11 @@ func TestStepCostsOneRequest(t *testing.T) {
 		for n := range 100 {
 			f.step(w, n+2, "x", nil)
 		}
-		if got := f.tally.Counts(); len(got) != 1 || got[wire.OpMulti] != 100 {
+		got := f.tally.Counts()
+		if got[wire.OpSync] < 10 { // The session renews its lease in the background.
+			delete(got, wire.OpSync)
+		}
+		if len(got) != 1 || got[wire.OpMulti] != 100 {
 			f.Errorf("requests: %v, want 100 multis", got)
 		}
 	})
