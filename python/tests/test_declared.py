@@ -1,5 +1,6 @@
 """Functions with durable=True. Most tests run in both pools and in the inline mode, which must behave alike."""
 
+from dataclasses import dataclass, field
 from datetime import datetime
 from decimal import Decimal
 
@@ -381,13 +382,35 @@ def test_a_step_that_may_have_another_items_result_is_a_warning(task):
 
 
 @on_one_worker
-@pytest.mark.parametrize("task", [tasks.declared_uploads, tasks.undeclared_uploads], ids=lambda task: task.handler)
-def test_a_new_item_with_a_stored_result_fails_if_other_items_have_moved(task):
+def test_a_new_item_with_a_stored_result_fails_if_other_items_have_moved():
     is_refused = {("ab", "cab"): True, ("ab", "bc"): True, ("ab", "ba"): False, ("ab", "cd"): False}
     is_refused["a1", "a2a3"] = False  # The digits stand for timestamps.
-    for case, handle in {case: task.submit("dict", *case) for case in is_refused}.items():
+    for case, handle in {case: tasks.declared_uploads.submit("dict", *case) for case in is_refused}.items():
         error = handle.exception(PATIENCE)
         assert "the items have changed" in str(error) if is_refused[case] else error is None, case
+
+
+@on_one_worker
+def test_an_undeclared_function_with_random_arguments_only_gets_a_warning():
+    handle = tasks.undeclared_uploads.submit("argument", "ab", "bc")  # The letters stand for randomly chosen mirrors.
+    assert handle.exception(PATIENCE) is None
+    assert "other arguments" in handle.status().details["last"]["warning"]
+
+
+def test_a_step_digest_loads_no_lazy_field():
+    @dataclass(slots=True)
+    class Line:
+        id: int
+
+    @dataclass
+    class Order:
+        line: Line
+        customer: str = field(init=False)
+
+    loads = []
+    Order.customer = property(loads.append)
+    digests = {identify_step(Journal({"attempt": 1}, None), print, (Order(Line(n)),), {})[0] for n in (1, 2)}
+    assert len(digests) == 2 and not loads
 
 
 def test_a_step_digest_covers_nested_items_but_no_times():

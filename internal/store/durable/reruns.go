@@ -24,7 +24,7 @@ const (
 // A failure stays open until the function starts another call, because that call may be a compensation. Steps, submits
 // and sends start with a request of their own, so their outcomes are no reaction to an open failure.
 func (h *head) noteEntry(e *journal.Entry, isDeclared bool) {
-	hasStartedEarlier := e.Kind == journal.Step || e.IsAnnounced() && (e.Done || e.Failed)
+	hasStartedEarlier := e.Kind == journal.Step || e.IsAnnounced() && e.IsFinal()
 	if !isDeclared || !hasStartedEarlier || e.Cancelled {
 		h.OpenFailures = nil
 	}

@@ -68,7 +68,7 @@ class _Reader:
         if issubclass(cls, dict):
             return self._unordered(dict.items(value), depth)
         if dataclasses.is_dataclass(cls):
-            return [self.form(getattr(value, each.name), depth + 1) for each in dataclasses.fields(cls)]
+            return [self.form(_field(value, each.name), depth + 1) for each in dataclasses.fields(cls)]
         if hasattr(cls, "__pydantic_fields_set__"):
             return self._unordered(vars(value).items(), depth)
         if hasattr(cls, "_meta") and hasattr(cls, "pk"):  # a Django model
@@ -78,3 +78,10 @@ class _Reader:
 
     def _unordered(self, values: Iterable[object], depth: int) -> object:
         return sorted((self.form(each, depth + 1) for each in values), key=ascii)
+
+
+def _field(value: object, name: str) -> object:
+    """Read a dataclass field without calling its descriptor, which in an ORM can query the database."""
+    if inspect.ismemberdescriptor(inspect.getattr_static(value, name, None)):  # a slot
+        return getattr(value, name)
+    return vars(value).get(name, _OMITTED)

@@ -19,7 +19,6 @@ from .._base.http import Document
 from .._base.options import format_duration
 from .._context.attempt_tasks import note_journal_call
 from .._context.journal import Exchange, Journal, Key, block_on, new_future, running_step
-from .declared.matching import LostItems, Mismatch
 from .journal_errors import detail_of, error_in
 from .journal_values import call_async, call_plain, encode_step
 
@@ -37,7 +36,6 @@ class UndeclaredJournal(Journal):
         self._trail = Trail()
         self._failures: dict[Key, Document] = {}  # the failures that this attempt replays
         self._reopened: set[Key] = set()  # the failures that run again
-        self._lost_items = LostItems({})
         self._unstored: list[FailedStep] = []
         self._storing: list[Future[Document]] = []  # the requests that store failures
         self._has_warned_of_transaction = False
@@ -45,7 +43,6 @@ class UndeclaredJournal(Journal):
 
     def step(self, name: str, function: Callable[[], Any], hint: Any, identity: str) -> Document:
         key = self._begin("step", name)
-        self._check_item(key, identity)
         if key in self.entries:
             return self.accept(block_on(self._record(key, {})))
         with self._trying(key):
@@ -55,24 +52,12 @@ class UndeclaredJournal(Journal):
 
     async def astep(self, name: str, function: Callable[[], Any], hint: Any, identity: str) -> Document:
         key = await self._abegin("step", name)
-        self._check_item(key, identity)
         if key in self.entries:
             return self.accept(await asyncio.wrap_future(self._record(key, {})))
         with self._trying(key):
             value = encode_step(self, name, await call_async(function), hint)
             reply = await asyncio.wrap_future(self._record(key, self._result_fields(value, identity)))
         return self.accept(reply)
-
-    def _check_item(self, key: Key, identity: str) -> None:
-        try:
-            with self._lock:
-                if key not in self._failures and key not in self._reopened:  # A retry loop repeats its arguments.
-                    self._lost_items.check(key, identity)
-        except Mismatch as error:
-            raise self.refuse(
-                f"{error}; restore the items, or make the calls inside mwqueue.match_by_order() if their arguments "
-                'do not matter; then continue with "mw resume"'
-            ) from None
 
     def _result_fields(self, value: str, identity: str) -> Document:
         if identity and self._job.get("durable"):  # A 1.2 master rejects the field.
@@ -167,7 +152,6 @@ class UndeclaredJournal(Journal):
                     self._failures[Key.of(entry)] = entry
                 else:
                     self._reopened.add(Key.of(entry))
-            self._lost_items = LostItems(self.entries)
             self._is_loaded, self._loading = True, None
 
     def _record(self, key: Key, fields: Document) -> Future[Document]:

@@ -103,7 +103,7 @@ class LostItems:
     def check(self, position: Key, identity: str) -> None:
         """Raise `Mismatch` once an item is lost. `position` is the key that the order of the calls gives a step."""
         name, stored = position.name, self._stored.get(position, "")
-        if not identity or _rule.get() == _BY_ORDER:
+        if not identity:
             return
         if self._unclaimed[name, identity] > 0:
             self._unclaimed[name, identity] -= 1
@@ -112,10 +112,8 @@ class LostItems:
         elif stored and (name, identity) not in self._unclaimed:
             self._with_new_items.add(name)
         if name in self._with_new_items and name in self._with_moved_items:
-            raise Mismatch(
-                f"step {name!r}: the items have changed since an earlier attempt, so a new item would get the "
-                "stored result of another item"
-            )
+            problem = "the items have changed since an earlier attempt, so a new item would get another item's result"
+            raise Mismatch(_advice(f"step {name!r}: {problem}"))
 
 
 class Matcher:
@@ -158,11 +156,8 @@ class Matcher:
         while (key := Key("step", name, self._next_step[name])) in self._taken_steps:
             self._next_step[name] += 1
         unreached = self._unreached["step", name]
-        if _rule.get() != _BY_ARGUMENTS:
-            try:
-                self._lost_items.check(key, identity)
-            except Mismatch as error:
-                raise Mismatch(_advice(str(error))) from None
+        if not _rule.get():
+            self._lost_items.check(key, identity)
         fits = key in unreached and _step_identity(unreached[key]) in ("", identity)
         if identity and not fits and _rule.get() != _BY_ORDER:
             key = self._other_step(key, identity)
