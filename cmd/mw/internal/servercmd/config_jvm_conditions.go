@@ -12,6 +12,8 @@ import (
 	"mvdan.cc/sh/v3/expand"
 	"mvdan.cc/sh/v3/pattern"
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 )
 
 // A verdict is the result of a shell condition. The order of the values makes min a logical "and",
@@ -98,7 +100,7 @@ func (j *jvmScripts) decide(stmt *syntax.Stmt) verdict {
 }
 
 // startScriptVariable matches the variables that only a shell or ZooKeeper's start scripts define.
-var startScriptVariable = regexp.MustCompile(`^(ZOO(BIN|BINDIR|CFG|MAIN|_LOG_DIR|KEEPER_PREFIX)|BASH.*|HOSTNAME|OSTYPE|E?UID|\W|\d+)$`)
+var startScriptVariable = lazyregexp.New(`^(ZOO(BIN|BINDIR|CFG|MAIN|_LOG_DIR|KEEPER_PREFIX)|BASH.*|HOSTNAME|OSTYPE|E?UID|\W|\d+)$`)
 
 // agree returns the result of a condition if it is the same with and without the uncertain
 // assignments, and if the node uses only known variables.
@@ -107,7 +109,7 @@ func (j *jvmScripts) agree(condition func(shellVariables) verdict, node syntax.N
 	known := !j.hiddenState
 	syntax.Walk(node, func(node syntax.Node) bool {
 		if p, ok := node.(*syntax.ParamExp); ok && p.Param != nil && vars.get(p.Param.Value) == "" {
-			known = known && !startScriptVariable.MatchString(p.Param.Value)
+			known = known && !startScriptVariable().MatchString(p.Param.Value)
 		}
 		return known
 	})

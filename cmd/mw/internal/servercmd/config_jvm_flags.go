@@ -10,10 +10,10 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/mwqueue/mw/zkserver/zoocfg"
 	"github.com/urfave/cli/v2"
@@ -78,15 +78,15 @@ const jaasProperty = "java.security.auth.login.config"
 
 // saslProperty matches the system properties that configure SASL. With a JAAS file, they are not
 // optional, because the server could admit unauthenticated clients without them.
-var saslProperty = regexp.MustCompile(`(?i)^zookeeper\.(.*sasl|authProvider\.|superUser|enforce\.auth\.)`)
+var saslProperty = lazyregexp.New(`(?i)^zookeeper\.(.*sasl|authProvider\.|superUser|enforce\.auth\.)`)
 
 // usedJVMProperties returns the system properties without the skipped properties, and sets s.optional.
 func (s *settings) usedJVMProperties() map[string]string {
 	properties := s.jvmProperties()
 	hasJAAS := s.Given(jaasProperty) || properties[jaasProperty] != ""
 	for _, name := range slices.Sorted(maps.Keys(properties)) {
-		required := name == jaasProperty || hasJAAS && saslProperty.MatchString(name)
-		if required || !serverProperty.MatchString("-D"+name) {
+		required := name == jaasProperty || hasJAAS && saslProperty().MatchString(name)
+		if required || !serverProperty().MatchString("-D"+name) {
 			continue
 		}
 		s.optional = append(s.optional, name)
@@ -145,7 +145,7 @@ func (s *settings) jvmProperties() map[string]string {
 		for name, value := range systemProperties(flags) {
 			if !strings.Contains(name+value, unevaluated) {
 				properties[name], s.sources[name] = value, variable
-			} else if serverProperty.MatchString("-D" + name) {
+			} else if serverProperty().MatchString("-D" + name) {
 				s.Warnings = append(s.Warnings, zoocfg.Warning{
 					File: variable, Key: name, Text: "has no effect, because mw does not run the command in its value: set it in zoo.cfg",
 				})
@@ -175,8 +175,10 @@ func systemProperties(flags string) iter.Seq2[string, string] {
 	}
 }
 
-// serverProperty matches the start of a flag that may configure the server.
-var serverProperty = regexp.MustCompile(`-D(zookeeper|java\.security|jute|znode|readonlymode)\.`)
+// serverPropertyPattern matches the start of a flag that may configure the server.
+const serverPropertyPattern = `-D(zookeeper|java\.security|jute|znode|readonlymode)\.`
+
+var serverProperty = lazyregexp.New(serverPropertyPattern)
 
 var errNeedsShell = errors.New("it depends on a command or a condition, and mw runs no shell: set it in zoo.cfg")
 

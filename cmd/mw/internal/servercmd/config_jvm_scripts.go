@@ -8,12 +8,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"mvdan.cc/sh/v3/expand"
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 )
 
 // jvmScriptNames lists the files next to zoo.cfg that set JVM flags, in the order in which Debian's
@@ -192,8 +193,8 @@ func (j *jvmScripts) variables(n int) shellVariables {
 
 // These patterns find the flags in opaque text.
 var (
-	shellComment = regexp.MustCompile(`(?m)(^|\s)#.*`)
-	literalFlag  = regexp.MustCompile(`-Dzookeeper\.[\w.]+=[^\s"';)}]*`)
+	shellComment = lazyregexp.New(`(?m)(^|\s)#.*`)
+	literalFlag  = lazyregexp.New(`-Dzookeeper\.[\w.]+=[^\s"';)}]*`)
 )
 
 // possibleFlags returns lists of flags that a shell might pass to the JVM. Each uncertain assignment
@@ -208,14 +209,14 @@ func (j *jvmScripts) possibleFlags() (lists []string) {
 		lists = append(lists, strings.Join(values, " "))
 	}
 	for _, text := range j.opaque {
-		lists = append(lists, literalFlag.FindAllString(shellComment.ReplaceAllString(text, ""), -1)...)
+		lists = append(lists, literalFlag().FindAllString(shellComment().ReplaceAllString(text, ""), -1)...)
 	}
 	return lists
 }
 
 func maySetProperty(statement string) bool {
 	includes := strings.HasPrefix(statement, ". ") || strings.HasPrefix(statement, "source ")
-	return includes || serverProperty.MatchString(statement)
+	return includes || serverProperty().MatchString(statement)
 }
 
 // assignments returns the assignments of a statement such as "A=1" or "export A=1".
@@ -287,11 +288,11 @@ func expandWith[T any](v shellVariables, f func(*expand.Config) (T, error)) (val
 
 // variableInFlag matches a relevant flag up to the first variable in its value, if that variable has
 // no default.
-var variableInFlag = regexp.MustCompile(serverProperty.String() + `[^\s$]*\$(\w+|\{\w+\})`)
+var variableInFlag = lazyregexp.New(serverPropertyPattern + `[^\s$]*\$(\w+|\{\w+\})`)
 
 // emptyInFlags returns the empty variables that the relevant flags of an assignment use.
 func (v shellVariables) emptyInFlags(source string) (names []string) {
-	for _, match := range variableInFlag.FindAllStringSubmatch(source, -1) {
+	for _, match := range variableInFlag().FindAllStringSubmatch(source, -1) {
 		if name := strings.Trim(match[len(match)-1], "{}"); v.get(name) == "" {
 			names = append(names, name)
 		}
