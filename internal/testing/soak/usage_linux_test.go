@@ -24,13 +24,13 @@ import (
 
 // tolerances has one entry per kind of series. A series is named "KIND of SUBJECT".
 var tolerances = map[string]Tolerance{
-	"resident KiB": {Absolute: 6 << 10, Fraction: 0.1},
-	"heap KiB":     {Absolute: 2 << 10, Fraction: 0.1},
-	"goroutines":   {Absolute: 12},
-	"descriptors":  {Absolute: 8},
-	"znodes":       {Absolute: 20, Fraction: 0.25},
-	"disk KiB":     {Absolute: 1 << 10, Fraction: 0.25},
-	"files":        {Absolute: 20, Fraction: 0.25},
+	"resident KiB":  {Absolute: 6 << 10, Fraction: 0.1},
+	"live heap KiB": {Absolute: 2 << 10, Fraction: 0.1},
+	"goroutines":    {Absolute: 12},
+	"descriptors":   {Absolute: 8},
+	"znodes":        {Absolute: 20, Fraction: 0.25},
+	"disk KiB":      {Absolute: 1 << 10, Fraction: 0.25},
+	"files":         {Absolute: 20, Fraction: 0.25},
 }
 
 // fixedLimits holds the series that have a limit instead of a plateau. The logs are trimmed in
@@ -91,7 +91,9 @@ func (u *usage) sampleProcess(ctx context.Context, p *mwtest.Process) {
 		unit         float64
 	}{
 		{"resident KiB", "process_resident_memory_bytes", 1 << 10},
-		{"heap KiB", "go_memstats_heap_alloc_bytes", 1 << 10},
+		// The heap's size includes garbage, whose amount follows the load. The collector's target exceeds the live
+		// heap by GOGC percent, so it gives the size without garbage.
+		{"live heap KiB", "go_memstats_next_gc_bytes", (1 << 10) * (1 + values["go_gc_gogc_percent"]/100)},
 		{"goroutines", "go_goroutines", 1},
 		{"descriptors", "process_open_fds", 1},
 	} {
