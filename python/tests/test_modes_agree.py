@@ -181,6 +181,7 @@ VALID_OPTIONS = [
     *({"delay": value} for value in (-0.01, timedelta(days=-1))),
     {"retries": 1000, "backoff": "1s..10m"},
     {"retries": 0, "at_most_once": True},
+    *({"retries": 1, "backoff": value} for value in (0, 0.0001, "0s", timedelta(0))),
     {"priority": -100, "name": "a b", "key_for": "1h", "delay": 0, "hold": False},
     {"labels": {"a/b.c": "ü"}},
     {"unique": "modes", "debounce": "1ms", "max_delay": "1s"},
@@ -193,6 +194,12 @@ def test_options(mode):
 
     assert [options for options in INVALID_OPTIONS if submit(options) != REFUSED] == []
     assert [options for options in VALID_OPTIONS if submit(options) != "ran"] == []
+
+
+def test_zero_retries_override_a_retry_policy(mode):
+    once = t.end.options(retries=0)
+    assert once.submit("once").exception(PATIENCE).remote_message == "attempt 1"
+    assert once.options(retries=1).submit("once").result(PATIENCE)[0] == 2
 
 
 def test_inline_mode_can_raise_failures():

@@ -143,6 +143,8 @@ _DEPENDENCIES = {
 }
 # End of the generated code.
 
+_RETRY_FIELDS = ("backoff", "retry-on", "fail-on")  # The master refuses these fields in a task without retries.
+_MIN_BACKOFF = 0.001  # in seconds
 
 _CELERY_AND_RQ = {
     "max_retries": "retries",
@@ -172,6 +174,8 @@ def to_fields(options: Mapping[str, Any], allowed: type = Options) -> Document:
             continue
         if name == "delay" and _is_overdue(value):  # like a past `at`
             value = format_duration(0)
+        elif name == "backoff":
+            value = _format_backoff(value)
         elif name in _DURATIONS:
             value = format_duration(value, name)
         elif name in _DEPENDENCIES:
@@ -191,6 +195,8 @@ def to_fields(options: Mapping[str, Any], allowed: type = Options) -> Document:
         elif name in ("key", "unique") and not value:
             raise ValueError(f"{name} must not be empty")
         fields[_FIELDS.get(name) or name.replace("_", "-")] = value
+    if fields.get("retries") == 0:  # This overrides the whole retry policy, which may come from a decorator.
+        return {name: value for name, value in fields.items() if name not in _RETRY_FIELDS}
     return fields
 
 
@@ -211,6 +217,13 @@ def to_seconds(wait: Wait) -> float:
     if is_number or is_duration_text(wait) or isinstance(wait, timedelta | datetime):
         return seconds(wait)
     raise ValueError(invalid_wait(wait))
+
+
+def _format_backoff(backoff: Duration) -> str:
+    """Format a backoff. A constant delay is raised to the shortest delay that the master accepts."""
+    text = format_duration(backoff, "backoff")
+    is_too_short = is_duration_text(text) and seconds(text) < _MIN_BACKOFF
+    return format_duration(_MIN_BACKOFF) if is_too_short else text
 
 
 def _is_overdue(delay: object) -> bool:
