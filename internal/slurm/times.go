@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/mwqueue/mw/internal/sys/localzone"
 )
 
 const timeLayout = "2006-01-02T15:04:05"
@@ -66,7 +68,7 @@ func ParseTime(text string, now time.Time, future bool) (time.Time, error) {
 	}
 	for days, name := range []string{"today", "tomorrow"} {
 		if clock, ok := strings.CutPrefix(plain, name); ok {
-			plain = now.AddDate(0, 0, days).Format(time.DateOnly) + clock
+			plain = localzone.Date(now).AddDate(0, 0, days).Format(time.DateOnly) + clock
 		}
 	}
 	plain = strings.NewReplacer(" am", "am", " pm", "pm", " ", "t").Replace(plain)
@@ -91,9 +93,10 @@ func completeTime(t, now time.Time, lacksDate, future bool) time.Time {
 	} else if year == 0 {
 		year = now.Year()
 	}
-	t = time.Date(year, month, day, t.Hour(), t.Minute(), t.Second(), 0, now.Location())
+	wall := time.Date(year, month, day, t.Hour(), t.Minute(), t.Second(), 0, time.UTC)
+	t = localzone.FirstInstant(wall, now.Location())
 	if lacksDate && future && t.Before(now) {
-		return t.AddDate(0, 0, 1)
+		return localzone.FirstInstant(wall.AddDate(0, 0, 1), now.Location())
 	}
 	return t
 }

@@ -53,7 +53,7 @@ func readTime(text string, now time.Time) (at time.Time, err error) {
 	plain := strings.ToUpper(strings.Join(strings.Fields(text), " "))
 	for days, name := range []string{"TODAY ", "TOMORROW "} {
 		if clock, ok := strings.CutPrefix(plain, name); ok {
-			plain = now.AddDate(0, 0, days).Format(time.DateOnly) + " " + clock
+			plain = localzone.Date(now).AddDate(0, 0, days).Format(time.DateOnly) + " " + clock
 		}
 	}
 	if clock, ok := parseAny(clockLayouts, plain); ok {
@@ -70,7 +70,9 @@ func readTime(text string, now time.Time) (at time.Time, err error) {
 		if !ok {
 			return at, fmt.Errorf("invalid time %q: use a form such as 03:00, 'tomorrow 3:00' or '2027-01-05 03:00'", text)
 		}
-		if at, err = inZone(wall, now.Location()); err != nil {
+		if len(plain) == len(time.DateOnly) { // A day starts even if a clock change skips its midnight.
+			at = localzone.FirstInstant(wall, now.Location())
+		} else if at, err = inZone(wall, now.Location()); err != nil {
 			return at, err
 		}
 	}
