@@ -25,10 +25,10 @@ func Items(result []byte) (items []json.RawMessage, err error) {
 		return nil, errors.New("it is not UTF-8 text")
 	case string(text) == "null": // Go encodes a nil slice this way
 		return nil, nil
-	case bytes.HasPrefix(text, []byte("[")):
+	case isList(text):
 		// A truncated list must not run as a list of lines.
 		if err := json.Unmarshal(text, new([0]json.RawMessage)); err != nil {
-			return nil, fmt.Errorf("it starts with [ but is not a JSON array: %w", err)
+			return nil, fmt.Errorf("it starts with [ but is not a JSON array: %w; write a complete array, with text items as JSON strings", err)
 		}
 		return entriesOf(text)
 	case startsWithFormattedObject(text):
@@ -50,6 +50,36 @@ var byteOrderMark = []byte("\ufeff")
 
 func trimResult(result []byte) []byte {
 	return bytes.TrimSpace(bytes.TrimPrefix(result, byteOrderMark))
+}
+
+// isList reports whether a trimmed result must be one JSON array. A result that starts with [ is a list of lines
+// only if it cannot be a damaged array: it has several lines that are all complete arrays, or its brackets enclose names.
+func isList(text []byte) bool {
+	if !bytes.HasPrefix(text, []byte("[")) {
+		return false
+	}
+	allArrays, allText := bytes.Contains(text, []byte("\n")), true
+	for line := range bytes.Lines(text) {
+		line = bytes.TrimSpace(line)
+		if len(line) == 0 {
+			continue
+		}
+		allArrays = allArrays && line[0] == '[' && json.Valid(line)
+		allText = allText && (line[0] != '[' || startsWithName(line))
+		if !allArrays && !allText {
+			return true
+		}
+	}
+	return false
+}
+
+// bracketedName matches brackets without a list's punctuation that are followed by more text.
+var bracketedName = lazyregexp.New(`^(\[[^\[\]{}"',]+\])\s*[^\s,\]]`)
+
+// startsWithName reports whether a line is text such as [dbo].[users] or [::1]:80.
+func startsWithName(line []byte) bool {
+	found := bracketedName().FindSubmatch(line)
+	return found != nil && !json.Valid(found[1])
 }
 
 // entriesOf splits a valid JSON array.

@@ -16,7 +16,7 @@ import (
 // fields by name receives JSON Lines as objects.
 func ItemsFor(spec task.Spec, result []byte) ([]json.RawMessage, error) {
 	items, err := Items(result)
-	if err == nil && spec.Handler == "" && !bytes.HasPrefix(trimResult(result), []byte("[")) {
+	if err == nil && spec.Handler == "" && !isList(trimResult(result)) {
 		items, err = parseLines(spec, items)
 	}
 	if err != nil {

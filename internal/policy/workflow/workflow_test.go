@@ -42,6 +42,43 @@ func TestItems(t *testing.T) {
 	}
 }
 
+func TestLinesMayStartWithABracket(t *testing.T) {
+	for _, lines := range [][]string{
+		{"[dbo].[users]"},
+		{"[dbo].[users]", "[my db].[orders]", "plain"},
+		{"[::1]:80", "[2026-01-01] a, b.csv"},
+		{`["users",1]`, `["orders",2]`},
+	} {
+		items, err := ItemsFor(task.Spec{Shell: "echo {}"}, []byte(strings.Join(lines, "\r\n\n")+"\n"))
+		got := make([]string, len(items))
+		for i, item := range items {
+			if err := json.Unmarshal(item, &got[i]); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err != nil || !slices.Equal(got, lines) {
+			t.Errorf("the lines %q have the items %q, %v", lines, got, err)
+		}
+	}
+}
+
+func TestDamagedListsAreNotLines(t *testing.T) {
+	damaged := []string{
+		"[a]", "[a b]\n", "[a, b]", "['a', 'b']", "[1,2,]", "[1]]", "[a],\n[b]", "[1] done", "[1][2]", "[1]\ndone", "[1]\n2",
+		"[1]\n[2", "[\na\n]", "[INFO] listing\n[\"a\"]",
+	}
+	for _, list := range []string{`["[a].b", [1], {"c": "]x"}]`, "[\n[1]\n,\n[2]\n]", "[[1],\n[2]\n]"} {
+		for end := 1; end < len(list); end++ {
+			damaged = append(damaged, list[:end])
+		}
+	}
+	for _, result := range damaged {
+		if items, err := Items([]byte(result)); err == nil {
+			t.Errorf("Items(%q) = %s, want an error", result, items)
+		}
+	}
+}
+
 func FuzzItems(f *testing.F) {
 	f.Add([]byte("a\nb"))
 	f.Add([]byte(`[1, {"a": "b"}]`))
