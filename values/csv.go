@@ -101,11 +101,23 @@ func readCSV(file *lineReader, line string) (*Table, error) {
 func csvTable(c *csvReader, columns []string) *Table {
 	blank, header := 0, c.lines.line
 	t := &Table{Columns: columns, name: c.lines.name, count: -1, once: true, blank: func() int { return blank }}
+	warned := false
+	warnOnce := func() {
+		if t.Warn == nil || warned {
+			return
+		}
+		if message := c.mergedRowsWarning(); message != "" {
+			warned = true
+			t.Warn(message)
+		}
+	}
 	t.start = func() rowIter {
+		warnOnce() // The first row has already been read.
 		return func() ([]string, error) {
 			if err := c.next(); err != nil {
 				return nil, err
 			}
+			warnOnce()
 			if c.empty(0) {
 				blank++
 				return nil, c.lines.blank()
@@ -117,6 +129,27 @@ func csvTable(c *csvReader, columns []string) *Table {
 		}
 	}
 	return t
+}
+
+// mergedRowsWarning returns a warning if the current row has a quoted cell whose lines could also be
+// separate rows with literal quotes, such as ditto marks. Otherwise it returns "".
+func (c *csvReader) mergedRowsWarning() string {
+	breaks, ambiguous := 0, false
+	for _, cell := range c.row {
+		n := strings.Count(cell, "\n")
+		if n == 0 {
+			continue
+		}
+		breaks += n
+		// Text often contains commas, so their number must fit. It rarely contains tabs.
+		separators := strings.Count(cell, string(rune(c.separator)))
+		ambiguous = ambiguous || separators == n*(len(c.row)-1) || c.separator == '\t' && separators > 0
+	}
+	if !ambiguous {
+		return ""
+	}
+	return fmt.Sprintf(`%s lines %d to %d are read as one row, because a quoted cell spans them; if they are separate rows, put each cell that starts with a quote in quotes, and double its own quotes, as in """"`,
+		c.lines.name, c.lines.line-breaks, c.lines.line)
 }
 
 // checkRow rejects a row that does not have one cell per column. It allows extra empty cells, which

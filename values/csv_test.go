@@ -100,6 +100,37 @@ func TestQuotedCellsArePreserved(t *testing.T) {
 	}
 }
 
+func TestCellsThatMayHideRowsCauseAWarning(t *testing.T) {
+	tests := []struct {
+		name, text, want string
+		rows             int
+	}{
+		{name: "ditto marks in TSV", text: "a\tb\n1\tx\n2\t\"\n3\ty\n4\t\"\n5\t\"\n6\t\"\n", want: "t lines 3 to 5", rows: 3},
+		{name: "ditto marks in CSV", text: "a,b\n1,\"\n2,\"\n", want: "t lines 2 to 3", rows: 1},
+		{name: "one column", text: "a\n\"x\ny\"\n", want: "t lines 2 to 3", rows: 1},
+		{name: "the header", text: "a\t\"b\n1\t2\"\n3\t4\n", want: "t lines 1 to 2", rows: 1},
+		{name: "TSV from Excel", text: "a\tb\r\n1\t\"x\ny\"\r\n2\tz\r\n", rows: 2},
+		{name: "prose in CSV", text: "a,b\n1,\"x, y,\nz\"\n", rows: 1},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			table, err := ReadRows("t", strings.NewReader(tt.text))
+			if err != nil {
+				t.Fatal(err)
+			}
+			got := ""
+			table.Warn = func(message string) {
+				lines, _, _ := strings.Cut(message, " are read as one row")
+				got += lines
+			}
+			rows, err := collectRows(table, nil)
+			if err != nil || len(rows) != tt.rows || got != tt.want {
+				t.Errorf("rows %q, warning about %q, error %v; want %d rows and %q", rows, got, err, tt.rows, tt.want)
+			}
+		})
+	}
+}
+
 func TestTableErrorsNameTheLine(t *testing.T) {
 	tests := []struct{ name, text, want string }{
 		{name: "empty", text: "\n \n", want: "t.csv is empty: its first line has to name"},

@@ -357,6 +357,7 @@ func readTable(c *cli.Context, inputs []values.Input) (t *values.Table, closeFil
 		if err != nil {
 			return nil, closeFiles, cmdline.Usagef(c, "%v", err)
 		}
+		t.Warn = func(message string) { console.Notef("warning: %s", message) }
 		tables = append(tables, t)
 	}
 	for _, text := range c.StringSlice("var") {
