@@ -66,6 +66,9 @@ type Download struct {
 	written int
 
 	partial, kept []string // the files of unsuccessful runs that were written, and that were not written
+
+	editedBackups []string // the backups of local files that changed while mw was waiting
+	failedBackups []string // the backups of other local files that unsuccessful runs have replaced
 }
 
 // NewDownload returns a download into dir. The log may be nil.
@@ -261,23 +264,42 @@ func (d *Download) save(ctx context.Context, files FileSource, endOf func(path s
 	wanted := func(contents bool, read func(submit.File, io.Reader) error) error {
 		return files(contents, func(f submit.File, content io.Reader) error {
 			end := endOf(f.Path)
-			if end == endSucceeded || f.Mode.IsDir() {
-				return read(f, content)
-			}
-			if !mayReplace(filepath.Join(d.dir, f.Path), f, end) {
+			suspect := end != endSucceeded && !f.Mode.IsDir()
+			if suspect && !mayReplace(filepath.Join(d.dir, f.Path), f, end) {
 				if contents {
 					d.kept = append(d.kept, f.Path)
 				}
 				return nil
 			}
-			if contents {
+			if !contents {
+				return read(f, content)
+			}
+			if suspect {
 				d.partial = append(d.partial, f.Path)
 			}
-			return read(f, content)
+			return d.write(f, suspect, func() error { return read(f, content) })
 		})
 	}
 	n, err := saveFiles(ctx, wanted, d.dir, true)
 	d.written += n
+	return err
+}
+
+// write calls the replace function, which writes f. It backs up the local file if that file has changed
+// while mw was waiting, or if f is suspect, which means that it comes from an unsuccessful run.
+func (d *Download) write(f submit.File, suspect bool, replace func() error) error {
+	edited := changedSince(filepath.Join(d.dir, f.Path), processStart)
+	if !edited && !suspect {
+		return replace()
+	}
+	backup, err := replaceWithBackup(d.dir, f, replace)
+	switch {
+	case backup == "":
+	case edited:
+		d.editedBackups = append(d.editedBackups, backup)
+	default:
+		d.failedBackups = append(d.failedBackups, backup)
+	}
 	return err
 }
 
@@ -302,6 +324,12 @@ func (d *Download) report(err error) error {
 	}
 	if n := len(d.kept); n > 0 {
 		console.Notef("warning: kept the earlier version of %s, because the command did not succeed: %s", view.FileCountText(n), d.someNames(d.kept))
+	}
+	if n := len(d.editedBackups); n > 0 {
+		console.Notef("warning: replaced %s that had changed locally while mw was waiting; the local content is saved in: %s", view.FileCountText(n), d.someNames(d.editedBackups))
+	}
+	if n := len(d.failedBackups); n > 0 {
+		console.Notef("warning: unsuccessful commands replaced %s; the earlier content is saved in: %s", view.FileCountText(n), d.someNames(d.failedBackups))
 	}
 	return err
 }
