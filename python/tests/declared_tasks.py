@@ -8,6 +8,7 @@ import os
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from datetime import date
 from pathlib import Path
 
 from durable_tasks import Declined, Receipt, fail_once, note
@@ -85,6 +86,29 @@ def retried(path: Path, error: str):
 
     with contextlib.suppress(Exception):
         mw.step("charge", charge)
+
+
+@durable
+def snoozing_saga(path: Path):
+    @mw.retrying(1, backoff="1ms")
+    def charge():
+        note(path, "charge")
+        if error := [mw.Snooze(0), mw.Snooze("1h"), ConnectionError(), None][len(path.read_text().split()) - 1]:
+            raise error
+        return "charged"
+
+    try:
+        return mw.step("charge", charge)
+    except Exception:
+        return "compensated"
+
+
+@durable_with_retry
+def bill_a_date(first: int, later: int):
+    is_first = mw.current_job().attempt == 1
+    mw.step("bill", _upload_any, date(2026, first if is_first else later, 1))
+    if is_first:
+        raise ConnectionError
 
 
 @durable
@@ -221,6 +245,18 @@ def flaky_child(path: Path):
 @durable
 def wait_for_a_flaky_child(path: Path):
     return mw.gather([flaky_child.submit(path), echo.submit(1)])
+
+
+@durable
+def repairable_child(path: Path):
+    fail_once(path, "child")
+    return mw.receive("inbox")
+
+
+@durable
+def read_a_child_later(child: str):
+    mw.receive("inbox")
+    return repairable_child.attach(child).result()
 
 
 @durable

@@ -114,6 +114,18 @@ def test_a_backoff_ends_beside_a_receive(worker, path):
     assert handle.result(PATIENCE) == [1, None]
 
 
+def test_a_snooze_postpones_a_step_without_using_a_retry(path, suspended):
+    handle = suspended(tasks.snoozing_saga.submit(path), "step")
+    assert (after_a_replay(handle), effects(path)) == ("charged", ["charge"] * 4)
+
+
+@on_one_worker
+def test_a_step_with_another_date_gets_a_warning():
+    for later in 1, 2:
+        (handle := tasks.bill_a_date.submit(1, later)).result(PATIENCE)
+        assert ("other arguments" in handle.status().details["last"].get("warning", "")) == (later == 2)
+
+
 def test_concurrent_steps_finish_in_the_same_order_in_a_replay(path):
     assert after_a_replay(tasks.race_of_steps.submit(path)) == effects(path)[:1]
 
@@ -184,6 +196,18 @@ def test_a_resumed_parent_gets_the_result_of_a_resumed_child(client, path):
     error = (parent := tasks.wait_for_a_flaky_child.submit(path)).exception(PATIENCE)
     resume(client.attach(error.remote_message.split()[0]))
     assert (resume(parent).result(PATIENCE), effects(path)) == (["repaired", 1], ["child", "child"])
+
+
+@on_one_worker
+def test_a_parent_waits_for_a_child_that_was_resumed_before_the_wait(path, suspended):
+    child = tasks.repairable_child.submit(path)
+    parent = tasks.read_a_child_later.submit(child.id)
+    assert child.exception(PATIENCE)
+    repair = child.resume()
+    parent.send("inbox")
+    suspended(parent, "result")
+    repair.send("inbox", "repaired")
+    assert parent.result(PATIENCE) == "repaired"
 
 
 def test_large_values(suspended):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 import inspect
 from collections.abc import Iterable, Mapping
+from datetime import date, datetime
 from decimal import Decimal
 from enum import Enum
 from pathlib import PurePath
@@ -26,9 +27,12 @@ def identify_step(
 
     The digest omits values without a stable form, such as connections, and values that usually change in a replay,
     such as times. A closure or a bound method can hide a loop's item too.
+
+    If the arguments contain dates, a space and their digest follow. A date can be an item or today's date, so it
+    causes a warning if it changes, but does not select an entry.
     """
     is_whole = inspect.isfunction(function) and "<" not in function.__qualname__
-    forms = []
+    forms, dates = [], []
     for name, value in (*enumerate(args), *sorted(kwargs.items())):
         reader = _Reader(journal)
         try:
@@ -38,7 +42,9 @@ def identify_step(
         is_whole = is_whole and reader.is_whole
         if form is not _OMITTED:
             forms.append((name, form))
-    return digest(ascii(forms)) if forms else "", is_whole
+        dates += [(name, day) for day in sorted(reader.dates)]
+    identity = digest(ascii(forms)) if forms else ""
+    return f"{identity} {digest(ascii(dates))}" if dates else identity, is_whole
 
 
 class _Reader:
@@ -47,6 +53,7 @@ class _Reader:
     def __init__(self, journal: Journal) -> None:
         self._journal, self._count = journal, 0
         self.is_whole = True
+        self.dates: list[int] = []
 
     def form(self, value: Any, depth: int) -> object:
         self._count += 1
@@ -73,6 +80,8 @@ class _Reader:
             return self._unordered(vars(value).items(), depth)
         if hasattr(cls, "_meta") and hasattr(cls, "pk"):  # a Django model
             return cls.__name__, self.form(value.pk, depth + 1)
+        if issubclass(cls, date) and not issubclass(cls, datetime):
+            self.dates.append(value.toordinal())
         self.is_whole = False
         return _OMITTED
 

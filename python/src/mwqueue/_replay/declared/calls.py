@@ -60,13 +60,14 @@ async def replay(driver: Driver, key: Key) -> Document | None:
 async def _perform(driver: Driver, key: Key, action: Action, policy: RetryPolicy, identity: str) -> Document:
     journal = driver.journal
     loaded = journal.entries.get(key, {})
-    failures = 0 if loaded.get("rerun") else loaded.get("attempts", 0)
+    tries = 0 if loaded.get("rerun") else loaded.get("attempts", 0)
+    snoozes = _snoozes_in(loaded) if tries else 0
     await _store_cancellations(driver)
     reply: Document = {}
     # A submit or a send gets its entry before its effect, so that a replay after a crash can match it.
     has_new_failures = journal.confirmed_failures < journal.stored_failures
-    if failures or key.kind != "step" or has_new_failures or journal.cancellation():
-        reply = await _begin(driver, key, is_further_try=failures > 0)
+    if tries or key.kind != "step" or has_new_failures or journal.cancellation():
+        reply = await _begin(driver, key, is_further_try=tries > 0)
     while not is_settled(reply):
         await _back_off(driver, reply)
         journal.check_live()
@@ -76,8 +77,12 @@ async def _perform(driver: Driver, key: Key, action: Action, policy: RetryPolicy
                 value = await value if inspect.isawaitable(value) else value
             except Exception as error:
                 journal.check_live()  # The stop may have caused the error.
-                failures += 1
-                reply = await _store_try(driver, key, error, failures, policy.delay(error, failures))
+                tries += 1
+                if (delay := policy.snooze(error)) is not None:
+                    snoozes += 1
+                else:
+                    delay = policy.delay(error, tries - snoozes)
+                reply = await _store_try(driver, key, error, tries, snoozes, delay)
             else:
                 reply = await store(driver, key, {"value": value} | ({"detail": identity} if identity else {}))
     return reply
@@ -106,10 +111,20 @@ async def _back_off(driver: Driver, reply: Document) -> None:
     await driver.sleep(delay)
 
 
-async def _store_try(driver: Driver, key: Key, error: Exception, failures: int, delay: float | None) -> Document:
+def _snoozes_in(backoff: Document) -> int:
+    """Return the number of a step's tries that have used no retry."""
+    count = str(backoff.get("detail", ""))
+    return int(count) if count.isdecimal() else 0
+
+
+async def _store_try(
+    driver: Driver, key: Key, error: Exception, tries: int, snoozes: int, delay: float | None
+) -> Document:
     if delay is None:
-        return await store_failure(driver, key, error, {"attempts": failures})
-    fields = {"attempts": failures, "seconds": delay, "error": _summary(driver, error)}
+        return await store_failure(driver, key, error, {"attempts": tries})
+    fields = {"attempts": tries, "seconds": delay, "error": _summary(driver, error)}
+    if snoozes:
+        fields["detail"] = str(snoozes)
     return await driver.reply(driver.journal.request(key, fields))
 
 

@@ -197,8 +197,13 @@ async def _await_result(driver: Driver, key: Key, task: Awaited, run: str | None
         with driver.journal.running(key):
             data = await _read(driver, task, lambda: task._read_result(run))
     except TaskError as error:
-        return await calls.store_failure(driver, key, error, {})
-    return await calls.store(driver, key, {"value": to_wire(data)})
+        latest = await _read(driver, task, task._latest_run)
+        if latest == run:
+            return await calls.store_failure(driver, key, error, {})
+    else:
+        return await calls.store(driver, key, {"value": to_wire(data)})
+    reply = await calls.poll(driver, key, {"task": latest})  # The task was resumed before the function saw its failure.
+    return reply if is_settled(reply) else await _await_result(driver, key, task, latest)
 
 
 async def _read(driver: Driver, task: Awaited, function: Callable[[], T]) -> T:

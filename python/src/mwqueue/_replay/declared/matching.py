@@ -69,10 +69,11 @@ def is_settled(entry: Document) -> bool:
 def warn_if_in_doubt(journal: Journal, key: Key, identity: str, is_whole: bool) -> None:
     """Warn if a replay may have given a step another call's outcome. See `identify_step`."""
     previous, own, following = (journal.entries.get(key._replace(n=key.n + step), {}) for step in (-1, 0, 1))
+    identity, _, dates = identity.partition(" ")
     # A failure has no identity, so it is no twin of a call with simple arguments.
     follows_twin = is_settled(previous) and _step_identity(previous) == identity
     precedes_twin = is_settled(own) and bool(following) and _step_identity(following) == identity
-    if _step_identity(own) not in ("", identity):
+    if _step_identity(own) not in ("", identity) or _step_dates(own) not in ("", dates):
         problem = f"the step {key.name!r} got the stored result of a call with other arguments"
     elif (follows_twin or precedes_twin) and not is_whole:
         problem = f"the calls of step {key.name!r} got their stored results by position"
@@ -153,6 +154,7 @@ class Matcher:
 
     def step(self, name: str, identity: str) -> Key:
         """Return the key of a step. Among the results with its name, it prefers one with the same digest."""
+        identity = identity.partition(" ")[0]
         while (key := Key("step", name, self._next_step[name])) in self._taken_steps:
             self._next_step[name] += 1
         unreached = self._unreached["step", name]
@@ -181,7 +183,11 @@ class Matcher:
 
 
 def _step_identity(entry: Document) -> str:
-    return str(entry.get("detail", "")) if entry.get("done") else ""
+    return str(entry.get("detail", "")).partition(" ")[0] if entry.get("done") else ""
+
+
+def _step_dates(entry: Document) -> str:
+    return str(entry.get("detail", "")).partition(" ")[2] if entry.get("done") else ""
 
 
 def _advice(problem: str) -> str:

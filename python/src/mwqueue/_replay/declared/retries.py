@@ -27,10 +27,15 @@ class RetryPolicy:
     longest: float = 600
     retry_on: Exceptions = Exception
 
+    def snooze(self, error: Exception) -> float | None:
+        """Return the seconds for which an exception postpones the step, or None if it is a failure."""
+        decider = deciding_error(error, self.retry_on)
+        return decider.after if isinstance(decider, Snooze) else None
+
     def delay(self, error: Exception, failures: int) -> float | None:
         """Return the seconds until the next try, or None if the failure is final."""
         decider = deciding_error(error, self.retry_on)
-        if failures > self.retries or isinstance(decider, Permanent | Snooze):
+        if failures > self.retries or isinstance(decider, Permanent):
             return None
         if isinstance(decider, Retry):
             return decider.after
