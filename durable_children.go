@@ -189,6 +189,12 @@ func (r taskReader) Read(id task.ID) journal.Outcome {
 	}
 	value, err := r.read(r.ctx, ref)
 	if failure, ok := errors.AsType[*TaskError](err); ok {
+		switch latest, err := r.Resolve(true); {
+		case err != nil:
+			return journal.Outcome{Err: err}
+		case latest != id: // The task was resumed before the function saw its failure.
+			return r.Read(latest)
+		}
 		failure.Stack = failure.Stack[:min(len(failure.Stack), maxStoredStack)]
 		detail, _ := json.Marshal(failure)
 		return journal.Outcome{Failure: journal.Failure{Failed: true, Error: failure.Error(), Detail: string(detail)}}

@@ -388,6 +388,21 @@ func TestResumeReadsTheRetryOfAFailedChild(t *testing.T) {
 	}, mw.Retry(1, mw.Backoff{}))
 }
 
+func TestParentReadsAChildThatWasResumedEarlier(t *testing.T) {
+	testDeclared(t, func(d *declaredTest, ctx context.Context) (string, error) {
+		child := orPanic(d.child.Submit(ctx, d.Client(), "fail"))
+		if _, err := mw.Receive[string](ctx, "go", mw.Forever); err != nil {
+			return "", err
+		}
+		return child.Wait(ctx)
+	}, func(d *declaredTest) {
+		d.Advance(time.Minute)
+		orPanic(orPanic(d.child.Task(d.Client(), "1")).Resume(d.Context()))
+		orPanic(0, d.Client().Send(d.Context(), d.task.ID(), "go", "", ""))
+		d.expect("fail <nil>", "child fail", "child fail")
+	})
+}
+
 func TestArraysAndWorkflowsAreRecordedChildren(t *testing.T) {
 	testDeclared(t, func(d *declaredTest, ctx context.Context) (results string, _ error) {
 		for result, err := range orPanic(d.child.SubmitArray(ctx, d.Client(), []string{"a", "fail"})).Results(ctx) {
