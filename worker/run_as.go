@@ -129,7 +129,7 @@ func statAsUser(a *account.Account, dir string) (info fs.FileInfo, err error) {
 		return a.Access(dir, unix.X_OK)
 	})
 	if a != nil && errors.Is(err, fs.ErrPermission) {
-		err = fmt.Errorf("this worker runs commands as the user %s, who has no permission to enter %s; use another directory, or --input and --fetch", a.Name, dir)
+		err = fmt.Errorf("this worker runs commands in the account %s, which has no permission to enter %s; use another directory, or --input and --fetch", a.Name, dir)
 	}
 	return info, err
 }

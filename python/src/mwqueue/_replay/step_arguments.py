@@ -1,4 +1,4 @@
-"""The digest that tells apart steps with the same name."""
+"""The digest that distinguishes steps with the same name."""
 
 from __future__ import annotations
 
