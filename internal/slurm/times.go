@@ -94,9 +94,9 @@ func completeTime(t, now time.Time, lacksDate, future bool) time.Time {
 		year = now.Year()
 	}
 	wall := time.Date(year, month, day, t.Hour(), t.Minute(), t.Second(), 0, time.UTC)
-	t = localzone.FirstInstant(wall, now.Location())
+	t = localzone.Instant(wall, now.Location())
 	if lacksDate && future && t.Before(now) {
-		return localzone.FirstInstant(wall.AddDate(0, 0, 1), now.Location())
+		return localzone.Instant(wall.AddDate(0, 0, 1), now.Location())
 	}
 	return t
 }

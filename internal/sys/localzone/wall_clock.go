@@ -20,6 +20,14 @@ func FirstInstant(wall time.Time, zone *time.Location) time.Time {
 	return change
 }
 
+// Instant is like [time.Date] for the date and time of the UTC time wall, but midnight is always the start of its day.
+func Instant(wall time.Time, zone *time.Location) time.Time {
+	if wall.Equal(Date(wall)) {
+		return FirstInstant(wall, zone)
+	}
+	return time.Date(wall.Year(), wall.Month(), wall.Day(), wall.Hour(), wall.Minute(), wall.Second(), wall.Nanosecond(), zone)
+}
+
 // Date returns the local date of t as midnight in UTC, where adding days is not affected by clock changes.
 func Date(t time.Time) time.Time {
 	year, month, day := t.Date()

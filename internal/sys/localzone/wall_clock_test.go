@@ -40,3 +40,22 @@ func TestDateIsTheLocalDate(t *testing.T) {
 		t.Errorf("Date(%v) = %s, want %s", evening, got, want)
 	}
 }
+
+func TestInstantDiffersFromTimeDateOnlyAtMidnight(t *testing.T) {
+	for _, c := range []struct{ zone, wall, want string }{
+		{"America/Santiago", "2024-09-08 00:00:00", "2024-09-08T01:00:00-03:00"}, // skipped
+		{"Europe/Berlin", "2024-10-27 02:30:00", "2024-10-27T02:30:00+01:00"},    // repeated
+	} {
+		zone, err := time.LoadLocation(c.zone)
+		if err != nil {
+			t.Fatal(err)
+		}
+		wall, err := time.Parse(time.DateTime, c.wall)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := Instant(wall, zone).Format(time.RFC3339); got != c.want {
+			t.Errorf("%s in %s is %s, want %s", c.wall, c.zone, got, c.want)
+		}
+	}
+}

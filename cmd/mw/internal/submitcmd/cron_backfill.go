@@ -127,11 +127,8 @@ func readPeriodEnd(c *cli.Context, flag string, zone *time.Location) (time.Time,
 	if !ok {
 		return wall, cmdline.Usagef(c, "--%s: invalid time %q: use a form such as 2027-01-05 or '2027-01-05 03:00'", flag, c.String(flag))
 	}
-	if flag == "from" {
-		return localzone.FirstInstant(wall, zone), nil
-	}
-	if len(text) == len(time.DateOnly) { // A day ends where the next day starts.
+	if flag == "to" && len(text) == len(time.DateOnly) { // A day ends where the next day starts.
 		return localzone.FirstInstant(wall.AddDate(0, 0, 1), zone).Add(-1), nil
 	}
-	return time.Date(wall.Year(), wall.Month(), wall.Day(), wall.Hour(), wall.Minute(), wall.Second(), wall.Nanosecond(), zone), nil
+	return localzone.Instant(wall, zone), nil
 }
