@@ -117,10 +117,14 @@ func (j *jvmScripts) agree(condition func(shellVariables) verdict, node syntax.N
 		return undecided
 	}
 	result := condition(vars)
-	for n := 1; n <= j.uncertain && result != undecided; n++ {
-		if condition(j.variables(n)) != result {
+	for n := 1; n <= j.uncertain && result != undecided && !*vars.readHidden; n++ {
+		vars = j.variables(n)
+		if condition(vars) != result {
 			return undecided
 		}
+	}
+	if *vars.readHidden {
+		return undecided
 	}
 	return result
 }

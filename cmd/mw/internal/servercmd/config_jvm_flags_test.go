@@ -207,6 +207,67 @@ func TestRestrictionBehindAFalseConditionDoesNotPreventTheStart(t *testing.T) {
 	}
 }
 
+func TestLoopsAndFunctionsHideOnlyWhatTheyCanChange(t *testing.T) {
+	const key = "sessionRequireClientSASLAuth"
+	t.Setenv("SASL", "")
+	expand := strings.NewReplacer("TEST", `[ "$SASL" = true ]`, "REQUIRE", "JVMFLAGS=-Dzookeeper."+key+"=true")
+	for _, tt := range []struct {
+		script  string
+		refused bool
+	}{
+		{`log() { echo "$@" >&2; }; log hello; TEST && REQUIRE`, false},
+		{`f() { local a=$1; [[ -n $a ]] || return; B=$a; }; f 1; TEST && REQUIRE`, false},
+		{`for jar in lib/*.jar; do CLASSPATH=$CLASSPATH:$jar; done; TEST && REQUIRE`, false},
+		{`while [ -z "$A" ]; do A=1; done; [ -f missing ] && REQUIRE`, false},
+
+		{`f() { echo; }; SASL=true; TEST && REQUIRE`, true},
+		{`f() { SASL=$1; }; SASL=false; f true; TEST && REQUIRE`, true},
+		{`f() { : ${SASL:=$1}; }; f true; TEST && REQUIRE`, true},
+		{`f() { export "$1"; }; f SASL=true; TEST && REQUIRE`, true},
+		{`f() { printf -v SASL true; }; f; TEST && REQUIRE`, true},
+		{`f() { ((SASL=1)); }; f; [ -n "$SASL" ] && REQUIRE`, true},
+		{`f() { echo >made; }; f; [ -f made ] && REQUIRE`, true},
+		{`test() { true; }; test -n "" && REQUIRE`, true},
+		{`eval "$A"; f() { echo; }; TEST && REQUIRE`, true},
+		{`for SASL in true; do :; done; TEST && REQUIRE`, true},
+		{`for a in true; do :; done; B=$a; SASL=$B; TEST && REQUIRE`, true},
+		{`for a in true; do :; done; b && SASL=$a; TEST && REQUIRE`, true},
+		{`for a in true; do :; done; B=a; SASL=${!B}; TEST && REQUIRE`, true},
+		{`for a in true; do :; done; case true in $a) REQUIRE;; esac`, true},
+		{`for a in .on; do :; done; . ./zoo.cfg$a; TEST && REQUIRE`, true},
+		{`for a in 1; do echo; done >made; [ -f made ] && REQUIRE`, true},
+		{`for a in 1 2; do f() { :; }; TEST && REQUIRE; SASL=true; done`, true},
+		{`while read SASL; do :; done; TEST && REQUIRE`, true},
+	} {
+		inConfigDir(t, "java.env", expand.Replace(tt.script))
+		_, err := configure(t, "--config", "zoo.cfg")
+		if tt.refused && !strings.Contains(fmt.Sprint(err), "add --set "+key+"=false") || !tt.refused && err != nil {
+			t.Errorf("%s: got %v", tt.script, err)
+		}
+		if _, err := configure(t, "--config", "zoo.cfg", "--set", key+"=false"); err != nil {
+			t.Errorf("%s with the suggested option: got %v", tt.script, err)
+		}
+	}
+}
+
+func TestSetLiftsEveryRestriction(t *testing.T) {
+	for key := range strings.FieldsSeq(`sessionRequireClientSASLAuth enforce.auth.enabled ssl.crl ssl.ocsp
+		ssl.quorum.crl ssl.quorum.ocsp admin.forceHttps admin.needClientAuth`) {
+		inConfigDir(t, "java.env", "a && JVMFLAGS=-Dzookeeper."+key+"=true")
+		s := settings{name: "zoo.cfg"}
+		var err error
+		if s.Config, err = zoocfg.Parse(s.name, []byte(key+"=false")); err != nil {
+			t.Fatal(err)
+		}
+		if s.jvmProperties(); len(s.unapplied) > 0 {
+			t.Errorf("%s=false leaves %v", key, s.unapplied)
+		}
+		if _, err := configure(t, "--config", "zoo.cfg", "--set", key+"=false"); err != nil {
+			t.Errorf("--set %s=false: %v", key, err)
+		}
+	}
+}
+
 // loadJVMFlags returns the settings after applying the flags to a zoo.cfg with the given lines.
 func loadJVMFlags(t *testing.T, lines, flags string) *settings {
 	t.Helper()

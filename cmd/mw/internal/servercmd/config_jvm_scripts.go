@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -38,6 +39,9 @@ type jvmScripts struct {
 	// hiddenState is true if a statement may have changed variables or the working directory in an
 	// unknown way. No condition can be decided then.
 	hiddenState bool
+
+	// hidden holds the variables that a loop or a function assigns. Their values are unknown.
+	hidden map[string]bool
 }
 
 type scriptAssignment struct {
@@ -48,7 +52,7 @@ type scriptAssignment struct {
 // readJVMScripts reads the scripts in a directory. It calls warnf with a script's name if a relevant
 // flag may be missing or wrong.
 func readJVMScripts(dir string, warnf func(name, format string, args ...any)) *jvmScripts {
-	j := &jvmScripts{dir: dir}
+	j := &jvmScripts{dir: dir, hidden: map[string]bool{}}
 	for _, name := range jvmScriptNames {
 		unset, err := j.read(filepath.Join(dir, name))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -126,18 +130,81 @@ func (j *jvmScripts) addUncertain(node syntax.Node, followIncludes bool) {
 			j.uncertain++
 			j.assignments = append(j.assignments, scriptAssignment{n, j.uncertain})
 		case *syntax.Stmt:
+			if isLoopOrFunction(n) && !j.hiddenState {
+				j.hiddenState = true // the body may run later or repeatedly, with other values
+				add(n)
+				j.hiddenState = !j.hideAssigned(n)
+				return false
+			}
 			if call, ok := n.Cmd.(*syntax.CallExpr); ok && len(call.Args) > 0 {
 				j.addCommand(n, call.Args, followIncludes)
 			}
 		case *syntax.ParamExp:
-			if n.Param != nil && n.Exp != nil && (n.Exp.Op == syntax.AssignUnset || n.Exp.Op == syntax.AssignUnsetOrNull) {
+			if assignsDefault(n) {
 				j.addDefault(n)
 			}
-		case *syntax.ForClause, *syntax.WhileClause, *syntax.FuncDecl:
-			j.hiddenState = true // the body may run later or repeatedly, with other values
 		}
 		return !j.addBranches(node, add)
 	})
+}
+
+func isLoopOrFunction(stmt *syntax.Stmt) bool {
+	switch stmt.Cmd.(type) {
+	case *syntax.ForClause, *syntax.WhileClause, *syntax.FuncDecl:
+		return true
+	}
+	return false
+}
+
+// inertCommands lists the shell builtins that change no variable and no file.
+var inertCommands = []string{"echo", "[", "test", "true", "false", ":", "break", "continue"}
+
+// hideAssigned adds the variables that a loop or a function assigns to j.hidden. It returns false if
+// the statement may also change anything else that a condition reads.
+func (j *jvmScripts) hideAssigned(stmt *syntax.Stmt) bool {
+	_, isFunction := stmt.Cmd.(*syntax.FuncDecl)
+	for node := range syntax.Preorder(stmt) {
+		known := true
+		switch n := node.(type) {
+		case *syntax.Assign:
+			known = n.Name != nil // an option or a computed name, as in export "$1"
+			if known {
+				j.hidden[n.Name.Value] = true
+			}
+		case *syntax.WordIter:
+			j.hidden[n.Name.Value] = true
+		case *syntax.ParamExp:
+			known = n.Param != nil && !n.Excl
+			if known && assignsDefault(n) {
+				j.hidden[n.Param.Value] = true
+			}
+		case *syntax.CallExpr:
+			known = len(n.Args) == 0 || slices.Contains(inertCommands, n.Args[0].Lit()) ||
+				isFunction && n.Args[0].Lit() == "return"
+		case *syntax.FuncDecl:
+			known = n.Name != nil && !slices.Contains(inertCommands, n.Name.Value)
+		case *syntax.ForClause:
+			known = !n.Select
+		case *syntax.BinaryTest:
+			known = n.Op != syntax.TsReMatch // sets BASH_REMATCH
+		case *syntax.Redirect:
+			known = n.N == nil || !strings.HasPrefix(n.N.Value, "{") // {NAME}>FILE assigns NAME
+			known = known && (n.Word.Lit() == "/dev/null" || n.Op == syntax.DplOut && slices.Contains([]string{"1", "2"}, n.Word.Lit()))
+		case *syntax.Stmt, *syntax.Block, *syntax.BinaryCmd, *syntax.IfClause, *syntax.WhileClause,
+			*syntax.CaseClause, *syntax.CaseItem, *syntax.DeclClause, *syntax.TestClause, *syntax.UnaryTest,
+			*syntax.Word, *syntax.Lit, *syntax.SglQuoted, *syntax.DblQuoted, *syntax.CmdSubst:
+		default:
+			known = false
+		}
+		if !known {
+			return false
+		}
+	}
+	return true
+}
+
+func assignsDefault(p *syntax.ParamExp) bool {
+	return p.Param != nil && p.Exp != nil && (p.Exp.Op == syntax.AssignUnset || p.Exp.Op == syntax.AssignUnsetOrNull)
 }
 
 // addDefault adds the assignment that ${NAME:=VALUE} makes.
@@ -165,10 +232,11 @@ func (j *jvmScripts) addCommand(stmt *syntax.Stmt, args []*syntax.Word, followIn
 	}
 }
 
-// include adds the assignments of an included file as uncertain. It reports whether it could read
-// the file.
+// include adds the assignments of an included file as uncertain. It reports whether it could
+// identify and read the file.
 func (j *jvmScripts) include(word *syntax.Word) bool {
-	path, _ := j.variables(j.uncertain).expand(word)
+	vars := j.variables(j.uncertain)
+	path, _ := vars.expand(word)
 	info, err := os.Stat(path)
 	if err != nil || !info.Mode().IsRegular() {
 		return false
@@ -177,15 +245,19 @@ func (j *jvmScripts) include(word *syntax.Word) bool {
 	if err == nil {
 		j.addUncertain(file, false) // deeper includes lead to general files such as shell completions
 	}
-	return err == nil
+	return err == nil && !*vars.readHidden
 }
 
 // variables returns the variables as they would be if the first n uncertain assignments ran too.
 func (j *jvmScripts) variables(n int) shellVariables {
-	vars := shellVariables{"ZOOCFGDIR": j.dir}
+	vars := shellVariables{values: map[string]string{"ZOOCFGDIR": j.dir}, hidden: maps.Clone(j.hidden), readHidden: new(bool)}
 	for _, a := range j.assignments {
 		if a.rank <= n {
 			vars.assign(a.Assign) // read reports the errors
+			if *vars.readHidden {
+				vars.hidden[a.Name.Value] = true
+				*vars.readHidden = false
+			}
 		}
 	}
 	return vars
@@ -233,10 +305,17 @@ func assignments(stmt *syntax.Stmt) []*syntax.Assign {
 }
 
 // The shellVariables type holds the assignments of shell scripts, which override the environment.
-type shellVariables map[string]string
+type shellVariables struct {
+	values     map[string]string
+	hidden     map[string]bool // the variables that a loop or a function assigns, and those derived from them
+	readHidden *bool           // set when get returns a hidden variable
+}
 
 func (v shellVariables) get(name string) string {
-	if value, ok := v[name]; ok {
+	if v.hidden[name] {
+		*v.readHidden = true
+	}
+	if value, ok := v.values[name]; ok {
 		return value
 	}
 	return os.Getenv(name)
@@ -260,7 +339,7 @@ func (v shellVariables) assign(a *syntax.Assign) error {
 	if a.Append {
 		value = v.get(a.Name.Value) + value
 	}
-	v[a.Name.Value] = value
+	v.values[a.Name.Value] = value
 	return nil
 }
 
