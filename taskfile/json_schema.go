@@ -37,7 +37,7 @@ func (f Format) Schema() []byte {
 		"definitions": object{"fields": all},
 	}
 	top := schema["properties"].(object)
-	top["params"] = Field{Kind: Pairs, About: "Parameters and their defaults; every task receives them as environment variables, and $(params.NAME) inserts a parameter into any field"}.schema(texts)
+	top["params"] = Field{Kind: Pairs, About: "Parameters and their defaults; every task receives them as environment variables, and $(mw.params.NAME) inserts a parameter into any field"}.schema(texts)
 	top[descriptionField] = description
 	for _, name := range f.TopLevel {
 		top[name] = fields[name]
@@ -55,7 +55,7 @@ func (f Field) schema(texts object) object {
 	if f.Items {
 		delete(list, "items")
 	}
-	const reference = `\$\(params\.\w+\)` // A pattern applies only to strings.
+	const reference = `\$\(mw\.params\.\w+\)` // A pattern applies only to strings.
 	switch f.Kind {
 	case Number:
 		s["type"], s["pattern"] = []string{"integer", "string"}, reference

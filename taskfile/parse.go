@@ -34,7 +34,7 @@ const (
 const descriptionField = "description"
 
 // hasParam reports whether a value refers to a parameter. The caller checks such a value after its expansion.
-func hasParam(text string) bool { return strings.Contains(text, "$(params.") }
+func hasParam(text string) bool { return strings.Contains(text, "$(mw.params.") }
 
 // Parse parses a workflow file in YAML or JSON. Any error is an [*Error].
 func (f Format) Parse(data []byte) (*File, error) {

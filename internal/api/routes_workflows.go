@@ -38,7 +38,7 @@ type Workflow struct {
 	Name   string                 `json:"name,omitempty"` // The workflow's display name.
 	Key    string                 `json:"key,omitempty" doc:"The workflow's idempotency key. It overrides the header."`
 	Unique string                 `json:"unique,omitempty" doc:"An idempotency key that is in use only while the workflow is unfinished."`
-	Params map[string]Text        `json:"params,omitempty" doc:"Environment variables for all tasks and hooks. In any string of the workflow, $(params.NAME) stands for a parameter."`
+	Params map[string]Text        `json:"params,omitempty" doc:"Environment variables for all tasks and hooks. In any string of the workflow, $(mw.params.NAME) stands for a parameter."`
 	Tasks  map[string]TaskRequest `json:"tasks"` // The steps, by name.
 
 	Description string `json:"description,omitempty" doc:"A comment for readers. It is not stored."`

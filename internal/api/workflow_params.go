@@ -12,7 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/option"
 )
 
-// ExpandParams replaces $(params.NAME) in the workflow's fields and steps. It returns the parameters whose values
+// ExpandParams replaces $(mw.params.NAME) in the workflow's fields and steps. It returns the parameters whose values
 // it has inserted, and a warning for each reference that stays literal.
 func (w *Workflow) ExpandParams() (inserted, warnings []string, err error) {
 	x := &option.ParamExpander{Params: texts(w.Params)}

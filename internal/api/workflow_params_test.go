@@ -12,7 +12,7 @@ func TestParamsAreExpandedInEveryString(t *testing.T) {
 		"a":{"run":["echo","@"],"env":{"A":"@","B":"$day"},"stdin":"@","cpus":"@","array":["1-@"]},
 		"b":{"run":{"day":"@"},"handler":"h@","values":["@"]}}}`
 	var got, want Workflow
-	for to, value := range map[*Workflow]string{&got: "$(params.day)", &want: "5"} {
+	for to, value := range map[*Workflow]string{&got: "$(mw.params.day)", &want: "5"} {
 		if err := DecodeStrict([]byte(strings.ReplaceAll(body, "@", value)), to); err != nil {
 			t.Fatal(err)
 		}

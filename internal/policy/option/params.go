@@ -13,8 +13,9 @@ import (
 )
 
 var (
-	// paramReference matches $(params.NAME), and its escaped form $$(params.NAME).
-	paramReference = lazyregexp.New(`(\$?)\$\(params\.(\w+)\)`)
+	// paramReference matches $(mw.params.NAME), and its escaped form $$(mw.params.NAME). Without the prefix "mw.",
+	// the form belongs to Tekton, and a workflow must be able to pass it on as text.
+	paramReference = lazyregexp.New(`(\$?)\$\(mw\.params\.(\w+)\)`)
 
 	// variableReference matches $NAME and ${NAME}, which only a shell expands.
 	variableReference = lazyregexp.New(`\$(\w+)|\$\{(\w+)\}`)
@@ -22,11 +23,11 @@ var (
 	// codeOption matches the option that precedes a shell's command line, such as -c and -ec.
 	codeOption = lazyregexp.New(`^-[a-zA-Z]*c[a-zA-Z]*$`)
 
-	// foreignReference matches the references of other workflow tools, and near misses such as $( params.NAME ).
-	foreignReference = lazyregexp.New(`\$?\{\{ *(?:[\w.]*\.)?(\w+) *\}\}|\$\{? *params\.(\w+) *\}?|\$\((?: +params\.(\w+) *|params\.(\w+) +)\)`)
+	// foreignReference matches the references of other workflow tools, and near misses such as $( mw.params.NAME ).
+	foreignReference = lazyregexp.New(`\$?\{\{ *(?:[\w.]*\.)?(\w+) *\}\}|\$[{(]? *params\.(\w+) *[})]?|\$\{? *mw\.params\.(\w+) *\}?|\$\((?: +mw\.params\.(\w+) *|mw\.params\.(\w+) +)\)`)
 )
 
-// A ParamExpander replaces $(params.NAME) in the fields of a workflow, before they are parsed. Its methods return
+// A ParamExpander replaces $(mw.params.NAME) in the fields of a workflow, before they are parsed. Its methods return
 // the expanded field. The caller checks Err after each step.
 type ParamExpander struct {
 	Params map[string]string
@@ -57,7 +58,7 @@ func (x *ParamExpander) Field(name, text, shell string) string {
 	default:
 		x.warnLiteral(name, variableReference().FindAllStringSubmatch(text, -1))
 	}
-	return x.insert(name, text, name == "stdin", nil)
+	return x.insert(name, text, nil)
 }
 
 // Command expands the text of the field "run" or "script".
@@ -83,7 +84,7 @@ func (x *ParamExpander) Arguments(argv []string, isFanOut bool) []string {
 		if isFanOut {
 			x.rejectPlaceholders("run", word)
 		}
-		expanded[i] = x.insert("run", word, false, nil)
+		expanded[i] = x.insert("run", word, nil)
 	}
 	return expanded
 }
@@ -95,7 +96,7 @@ func (x *ParamExpander) JSON(field string, value json.RawMessage) json.RawMessag
 	}
 	text := string(value)
 	x.warnLiteral(field, variableReference().FindAllStringSubmatch(text, -1))
-	return json.RawMessage(x.insert(field, text, false, func(value string) string {
+	return json.RawMessage(x.insert(field, text, func(value string) string {
 		quoted, _ := json.Marshal(value) // a string always has an encoding
 		return string(quoted[1 : len(quoted)-1])
 	}))
@@ -110,14 +111,14 @@ func (x *ParamExpander) code(field, text string, isShellCode, hasPlaceholders bo
 		}
 		x.rejectCode(field, text, " ")
 		x.warnLiteral(field, variableReference().FindAllStringSubmatch(text, -1))
-		return x.insert(field, text, true, nil)
+		return x.insert(field, text, nil)
 	}
 	if len(x.Params) > 0 && strings.Contains(text, "'") && strings.Contains(text, "$") {
 		for _, quoted := range shellsyntax.QuotedTexts(text) {
 			x.warnLiteral(field, variableReference().FindAllStringSubmatch(quoted, -1))
 		}
 	}
-	pieces, names := x.split(field, text, true)
+	pieces, names := x.split(field, text)
 	if len(names) == 0 {
 		return pieces[0]
 	}
@@ -133,15 +134,15 @@ func (x *ParamExpander) code(field, text string, isShellCode, hasPlaceholders bo
 		}
 	}
 	if err != nil {
-		x.fail("%s: $(params.%s): %w", field, names[0], err)
+		x.fail("%s: $(mw.params.%s): %w", field, names[0], err)
 		return text
 	}
 	return template.Expand(variables)
 }
 
 // insert replaces each reference with its value. The escape function may be nil.
-func (x *ParamExpander) insert(field, text string, isCode bool, escape func(string) string) string {
-	pieces, names := x.split(field, text, isCode)
+func (x *ParamExpander) insert(field, text string, escape func(string) string) string {
+	pieces, names := x.split(field, text)
 	for i, name := range names {
 		value := x.Params[name]
 		if escape != nil {
@@ -165,13 +166,12 @@ func (x *ParamExpander) noteInserted(name string) {
 	x.inserted[name] = true
 }
 
-// split returns the parameters that a text refers to, and the text around the references. In code, an unknown name
-// is only suspicious, because $(params.sh) can also run a program.
-func (x *ParamExpander) split(field, text string, isCode bool) (pieces, names []string) {
+// split returns the parameters that a text refers to, and the text around the references.
+func (x *ParamExpander) split(field, text string) (pieces, names []string) {
 	if len(x.Params) > 0 && strings.ContainsAny(text, "${") {
 		x.warnLiteral(field, foreignReference().FindAllStringSubmatch(text, -1))
 	}
-	if !strings.Contains(text, "$(params.") {
+	if !strings.Contains(text, "$(mw.params.") {
 		return []string{text}, nil
 	}
 	var piece strings.Builder
@@ -187,10 +187,8 @@ func (x *ParamExpander) split(field, text string, isCode bool) (pieces, names []
 		case isKnown:
 			pieces, names, done = append(pieces, piece.String()), append(names, name), at[1]
 			piece.Reset()
-		case isCode || len(x.Params) == 0:
-			x.warn("%s: $(params.%.60s) is not expanded, because there is no such parameter; declare it under params", field, name)
 		default:
-			x.fail("%s: there is no parameter %.60q: declare it under params, or write $$(params.%.60[2]s) for the text itself", field, name)
+			x.fail("%s: there is no parameter %.60q: declare it under params, or write $$(mw.params.%.60[2]s) for the text itself", field, name)
 		}
 	}
 	return append(pieces, piece.String()+text[done:]), names
@@ -226,7 +224,7 @@ func (x *ParamExpander) warnLiteral(field string, matches [][]string) {
 	for _, found := range matches {
 		name := strings.Join(found[1:], "")
 		if _, ok := x.Params[name]; ok {
-			x.warn("%s: %.80s is not expanded here; write $(params.%s) to insert the parameter", field, found[0], name)
+			x.warn("%s: %.80s is not expanded here; write $(mw.params.%s) to insert the parameter", field, found[0], name)
 		}
 	}
 }

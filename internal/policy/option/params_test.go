@@ -13,25 +13,29 @@ func newExpander() *ParamExpander {
 
 func TestParamIsExpandedOrReported(t *testing.T) {
 	for _, tt := range []struct{ field, text, want, report string }{
-		{"env", "A=$(params.day)/$(params.odd)", `A=05/a"{}; b`, ""},
-		{"env", "A=$$(params.day) $days $HOME", "A=$(params.day) $days $HOME", ""},
+		{"env", "A=$(mw.params.day)/$(mw.params.odd)", `A=05/a"{}; b`, ""},
+		{"env", "A=$$(mw.params.day) $days $HOME", "A=$(mw.params.day) $days $HOME", ""},
 		{"key", "$day", "$day", ""},
-		{"run", `echo $(params.odd) "$day"; sh -c 'echo $day'`, `echo "${odd}" "$day"; sh -c 'echo $day'`, ""},
-		{"run", "#!/bin/python3\nf('$(params.day)')", "#!/bin/python3\nf('05')", ""},
-		{"run", "day=1; echo $(params.day) $(params.day)", `export mw_param_day="${day}"; day=1; echo "${mw_param_day}" "${mw_param_day}"`, ""},
-		{"run", "#!/bin/sh\n# $(params.odd)\n\n$(params.day)\n((day++))", "#!/bin/sh\n# ${odd}\n\n" + `export mw_param_day="${day}"; "${mw_param_day}"` + "\n((day++))", ""},
-		{"run", ". ./env; echo $(params.day)", `export mw_param_day="${day}"; . ./env; echo "${mw_param_day}"`, ""},
-		{"run", "for day in 1; do echo $(params.day); done", `export mw_param_day="${day}"; for day in 1; do echo "${mw_param_day}"; done`, ""},
-		{"run", "d=1; load --day $(params.day)", `d=1; load --day "${day}"`, ""},
+		{"run", `echo $(mw.params.odd) "$day"; sh -c 'echo $day'`, `echo "${odd}" "$day"; sh -c 'echo $day'`, ""},
+		{"run", "#!/bin/python3\nf('$(mw.params.day)')", "#!/bin/python3\nf('05')", ""},
+		{"run", "day=1; echo $(mw.params.day) $(mw.params.day)", `export mw_param_day="${day}"; day=1; echo "${mw_param_day}" "${mw_param_day}"`, ""},
+		{"run", "#!/bin/sh\n# $(mw.params.odd)\n\n$(mw.params.day)\n((day++))", "#!/bin/sh\n# ${odd}\n\n" + `export mw_param_day="${day}"; "${mw_param_day}"` + "\n((day++))", ""},
+		{"run", ". ./env; echo $(mw.params.day)", `export mw_param_day="${day}"; . ./env; echo "${mw_param_day}"`, ""},
+		{"run", "for day in 1; do echo $(mw.params.day); done", `export mw_param_day="${day}"; for day in 1; do echo "${mw_param_day}"; done`, ""},
+		{"run", "d=1; load --day $(mw.params.day)", `d=1; load --day "${day}"`, ""},
 		{"env", "A=${day}", "", "${day} is not expanded"},
-		{"dir", "/${{ params.day }}", "", "write $(params.day)"},
-		{"run", "echo {{day}}", "", "write $(params.day)"},
+		{"dir", "/${{ params.day }}", "", "write $(mw.params.day)"},
+		{"run", "echo {{day}}", "", "write $(mw.params.day)"},
 		{"run", "psql -c 'select $day'", "", "$day is not expanded"},
-		{"run", "echo $(params.sh)", "echo $(params.sh)", "no such parameter"},
-		{"run", "echo $(( $(params.odd) ))", "", "not an integer"},
-		{"run", "#!/bin/python3\nf(\"$(params.odd)\")", "", "could run as code"},
-		{"queue", "$(params.dya)", "", `no parameter "dya"`},
-		{"if", `"$(params.odd)" == ""`, "", "write params.odd"},
+		{"run", "echo $(mw.params.dya)", "", `no parameter "dya"`},
+		{"env", "A=$(params.revision) $$(params.revision)", "A=$(params.revision) $$(params.revision)", ""},
+		{"env", "A=$(params.day)", "A=$(params.day)", "write $(mw.params.day)"},
+		{"env", "A=${mw.params.day}", "A=${mw.params.day}", "write $(mw.params.day)"},
+		{"env", "A=$( mw.params.day )", "A=$( mw.params.day )", "write $(mw.params.day)"},
+		{"run", "echo $(( $(mw.params.odd) ))", "", "not an integer"},
+		{"run", "#!/bin/python3\nf(\"$(mw.params.odd)\")", "", "could run as code"},
+		{"queue", "$(mw.params.dya)", "", `no parameter "dya"`},
+		{"if", `"$(mw.params.odd)" == ""`, "", "write params.odd"},
 	} {
 		x := newExpander()
 		var got string
@@ -49,7 +53,7 @@ func TestParamIsExpandedOrReported(t *testing.T) {
 
 func TestFanOutRejectsParamThatLooksLikePlaceholder(t *testing.T) {
 	x := newExpander()
-	x.Arguments([]string{"echo", "$(params.odd)"}, true)
+	x.Arguments([]string{"echo", "$(mw.params.odd)"}, true)
 	if x.Err == nil {
 		t.Error("the item would replace a part of the parameter")
 	}
@@ -57,10 +61,10 @@ func TestFanOutRejectsParamThatLooksLikePlaceholder(t *testing.T) {
 
 func TestListCommandRejectsParamThatAShellWouldRun(t *testing.T) {
 	for command, isRejected := range map[string]bool{
-		"sh|-c|echo $(params.odd)":                  true,
-		"docker|run|i|bash|-ec|$(params.odd)":       true,
-		"sh|-c|echo $(params.day) $0|$(params.odd)": false,
-		"grep|-c|$(params.odd)":                     false,
+		"sh|-c|echo $(mw.params.odd)":                     true,
+		"docker|run|i|bash|-ec|$(mw.params.odd)":          true,
+		"sh|-c|echo $(mw.params.day) $0|$(mw.params.odd)": false,
+		"grep|-c|$(mw.params.odd)":                        false,
 	} {
 		x := newExpander()
 		x.Arguments(strings.Split(command, "|"), false)
@@ -71,7 +75,7 @@ func TestListCommandRejectsParamThatAShellWouldRun(t *testing.T) {
 }
 
 func FuzzParamExpander(f *testing.F) {
-	f.Add(`echo '$(params.odd)' $$(params.day) $(params.x)`)
+	f.Add(`echo '$(mw.params.odd)' $$(mw.params.day) $(mw.params.x)`)
 	f.Fuzz(func(t *testing.T, text string) {
 		x := newExpander()
 		x.Command("script", text, "", true)

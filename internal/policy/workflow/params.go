@@ -73,7 +73,7 @@ func OverrideParams(spec task.Spec, params map[string]string) (task.Spec, error)
 			return spec, fmt.Errorf("the workflow has no parameter %.60q; it has %s", name, known)
 		}
 		if slices.Contains(w.Inserted, name) && w.Params[name] != params[name] {
-			return spec, fmt.Errorf("the parameter %s was inserted with $(params.%[1]s) when the schedule was added, so a run cannot change it; "+
+			return spec, fmt.Errorf("the parameter %s was inserted with $(mw.params.%[1]s) when the schedule was added, so a run cannot change it; "+
 				"submit the file with --param instead, or read $%[1]s in a shell command", name)
 		}
 		w.Params[name] = params[name]

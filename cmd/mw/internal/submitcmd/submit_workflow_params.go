@@ -15,14 +15,14 @@ import (
 // derived value could not follow its source.
 func checkDefaults(c *cli.Context, file *taskfile.File) error {
 	for _, pair := range file.Params {
-		if name, value, _ := strings.Cut(pair, "="); strings.Contains(value, "$(params.") {
+		if name, value, _ := strings.Cut(pair, "="); strings.Contains(value, "$(mw.params.") {
 			return cmdline.Usagef(c, "the default of the parameter %s cannot refer to a parameter: combine the two under defaults, in env", name)
 		}
 	}
 	return nil
 }
 
-// expandTask replaces $(params.NAME) in a step, and prints the new warnings.
+// expandTask replaces $(mw.params.NAME) in a step, and prints the new warnings.
 func (w *workflowFile) expandTask(c *cli.Context, t *taskfile.Task) error {
 	x, field, shell := &w.params, "run", ""
 	if t.IsScript {
