@@ -182,6 +182,17 @@ def race_of_threads(path: Path):
 
 
 @durable
+def steps_on_threads(count: int, is_replayed: bool):
+    mw.step("before", str)
+    with ThreadPoolExecutor(count) as threads:
+        steps = [_in_thread(threads, f"step {n}", str) for n in range(count)]
+        concurrent.futures.wait(steps, return_when=concurrent.futures.FIRST_COMPLETED)
+    mw.step("after", str)
+    if is_replayed:
+        mw.sleep("replay", "1h")
+
+
+@durable
 async def timeout_around_a_backoff(path: Path):
     charge = mw.retrying(1, backoff="1h")(fail_once)
     try:
@@ -205,6 +216,25 @@ async def first_of_children(first: str, second: str):
     waits = [asyncio.ensure_future(listen.attach(each)) for each in (first, second)]
     done, _ = await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
     return done.pop().result()
+
+
+@durable
+async def await_finished_tasks(how: str, ids: list[str]):
+    handles = [echo.attach(each) for each in ids]
+    if how == "aselect":
+        await (await mw.aselect("first", *handles)).source
+    elif how == "gather":
+        await asyncio.gather(*handles)
+    elif how == "as_completed":
+        for each in asyncio.as_completed(handles):
+            await each
+    else:
+        waits = [asyncio.ensure_future(each) for each in handles]
+        if how == "late":
+            await asyncio.sleep(0)
+        await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED if how == "late" else how)
+        await asyncio.gather(*waits)
+    await mw.asleep("replay", "1h")
 
 
 @durable

@@ -151,6 +151,16 @@ def test_steps_on_threads_finish_in_the_same_order_in_a_replay(path, monkeypatch
     assert effects(path) == ["fast", "fast"]
 
 
+@on_workers
+@pytest.mark.parametrize(("count", "is_replayed", "warns"), [(2, True, True), (2, False, False), (1, True, False)])
+def test_a_replay_of_several_steps_on_threads_gets_a_warning(count, is_replayed, warns):
+    handle = tasks.steps_on_threads.submit(count, is_replayed)
+    if is_replayed:
+        skip_sleep(handle)
+    handle.result(PATIENCE)
+    assert ("may have another winner" in handle.status().details["last"].get("warning", "")) == warns
+
+
 def test_a_timeout_limits_a_long_backoff(path):
     assert tasks.timeout_around_a_backoff.submit(path).result(PATIENCE) == "timeout"
 
@@ -168,6 +178,24 @@ def test_any_of_several_awaited_tasks_wakes_the_function(suspended):
     second.send("inbox", "second")
     assert handle.result(PATIENCE) == "second"
     first.cancel()
+
+
+@on_workers
+@pytest.mark.parametrize(
+    ("how", "warns"),
+    [
+        ("FIRST_COMPLETED", True),
+        ("late", True),
+        ("as_completed", True),
+        ("ALL_COMPLETED", False),
+        ("gather", False),
+        ("aselect", False),
+    ],
+)
+def test_an_asyncio_race_between_tasks_gets_a_warning(how, warns):
+    mw.gather(children := [tasks.echo.submit(n) for n in range(2)], PATIENCE)
+    after_a_replay(handle := tasks.await_finished_tasks.submit(how, [child.id for child in children]))
+    assert ("use mwqueue.aselect" in handle.status().details["last"].get("warning", "")) == warns
 
 
 def test_timeouts_polls_and_cancellations_are_recorded(suspended):

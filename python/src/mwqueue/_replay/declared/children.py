@@ -165,13 +165,25 @@ async def result(driver: Driver, task: Awaited, finished_run: str | None = None)
     """Wait for a task, unless its `finished_run` is known, and store its result or its error."""
     journal = driver.journal
     key = _result_key(journal, task)
+    _warn_if_in_race(driver, task)
     if task.id in journal.results:
         return journal.results[task.id]
     async with calls.cancellable(driver, key):
         entry = await calls.replay(driver, key) or await _await_result(driver, key, task, finished_run)
+    _warn_if_in_race(driver, task)  # The race can begin after the wait.
     if not entry.get("cancelled"):
         journal.results[task.id] = entry
     return entry
+
+
+def _warn_if_in_race(driver: Driver, task: Awaited) -> None:
+    """Warn that concurrent waits get their results in the order of the reads, not in the order of the tasks' ends."""
+    if driver.is_in_race():
+        driver.journal.warnings.add(
+            "race of tasks",
+            f"the function awaits {task.id} in asyncio.wait or asyncio.as_completed, which may not return the task "
+            "that finished first; use mwqueue.aselect to wait for the first of several tasks",
+        )
 
 
 def _result_key(journal: DeclaredJournal, task: Awaited) -> Key:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import heapq
+import inspect
 import itertools
 import math
 import threading
@@ -60,6 +61,9 @@ class Driver(Protocol):
 
     def is_on_other_thread(self) -> bool:
         """Report whether the call blocks a thread that the function has started."""
+
+    def is_in_race(self) -> bool:
+        """Report whether the function waits for the first of several asyncio tasks, one of which makes the call."""
 
 
 Call = Callable[Concatenate[Driver, P], Coroutine[Any, Any, T]]
@@ -128,6 +132,9 @@ class _BlockingDriver:
     def is_on_other_thread(self) -> bool:
         return threading.get_ident() != self.journal.thread and asyncio._get_running_loop() is None
 
+    def is_in_race(self) -> bool:
+        return False
+
 
 class _AsyncDriver:
     def __init__(self, journal: DeclaredJournal, scheduler: _Scheduler) -> None:
@@ -163,6 +170,10 @@ class _AsyncDriver:
     def is_on_other_thread(self) -> bool:
         return False
 
+    def is_in_race(self) -> bool:
+        callbacks = getattr(asyncio.current_task(), "_callbacks", None) or ()
+        return any(_reports_first(callback) for callback, _ in callbacks)
+
 
 def _end(journal: DeclaredJournal) -> NoReturn:
     journal.raise_if_ended()
@@ -185,6 +196,16 @@ def _contexts_of_timeouts() -> Iterator[Context]:
         is_timeout = isinstance(getattr(callback, "__self__", None), asyncio.Timeout)
         if is_timeout or getattr(callback, "__name__", "") == "_release_waiter":
             yield timer._context.copy()
+
+
+def _reports_first(callback: Any) -> bool:
+    """Report whether a done callback belongs to `asyncio.as_completed`, or to `asyncio.wait` with `FIRST_COMPLETED`."""
+    if getattr(callback, "__module__", None) != "asyncio.tasks":
+        return False
+    owner = getattr(callback, "__qualname__", "").partition(".")[0]
+    if owner == "_wait":
+        return inspect.getclosurevars(callback).nonlocals.get("return_when") == asyncio.FIRST_COMPLETED
+    return owner in ("as_completed", "_AsCompletedIterator")  # The class exists since Python 3.13.
 
 
 class _Scheduler:

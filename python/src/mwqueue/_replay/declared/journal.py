@@ -33,7 +33,7 @@ class DeclaredJournal(Journal):
         self.task_id: str = job["task"]
         self._positions: dict[Key, int] = {}
         self._matcher = Matcher({})
-        self.step_order = StepOrder(())
+        self.step_order = StepOrder((), self.warnings)
         self.write_turn = threading.Lock()
         """Held while a thread stores an outcome, so that threads get their outcomes in the journal's order."""
         self._step_errors: dict[Key, BaseException] = {}  # the exceptions that steps have raised in this attempt
@@ -73,7 +73,7 @@ class DeclaredJournal(Journal):
         self._is_cancelling = bool(reply.get("cancelling"))
         self._matcher = Matcher(self.entries)
         settled = {key: entry for key, entry in self.entries.items() if is_settled(entry)}
-        self.step_order = StepOrder(key for key in settled if key.kind == "step")
+        self.step_order = StepOrder((key for key in settled if key.kind == "step"), self.warnings)
         # After a backoff, a loaded failure may not be final yet.
         self.stored_failures = int(any(entry.get("failed") for entry in settled.values()))
 

@@ -7,10 +7,17 @@ import time
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
+from ..._base.warnings import AttemptWarnings
 from ..._context.journal import Key
 
 _REACTION_TIME = 0.05  # It shrinks with every step, so that a replay of thousands of steps takes only seconds.
 _PATIENCE = 1.0  # for an earlier step, which a deployment may have removed; it is halved whenever it runs out
+
+_UNCERTAIN_WINNER = (
+    "the step {!r} and an earlier step were replayed on threads, so a race between them may have another winner; "
+    "if the function depends on which step finishes first, use mwqueue.astep with asyncio, "
+    "or run the whole race inside one step"
+)
 
 
 @dataclass
@@ -21,9 +28,14 @@ class _Turn:
 
 
 class StepOrder:
-    """Makes replayed steps finish in the order of their entries, so that a race between them has the same winner."""
+    """Makes replayed steps finish in the order of their entries, so that a race between them has the same winner.
 
-    def __init__(self, steps: Iterable[Key]) -> None:
+    A thread does not reveal when it has noticed a step's end, or whether it uses the order at all. The steps are
+    therefore separated by a pause, and an attempt that has used the pause gets a warning.
+    """
+
+    def __init__(self, steps: Iterable[Key], warnings: AttemptWarnings) -> None:
+        self._warnings = warnings
         self._by_key = {key: _Turn() for key in steps}
         self._turns = list(self._by_key.values())
         self._lock = threading.Lock()
@@ -42,6 +54,8 @@ class StepOrder:
             time.sleep(max(0.0, self._quiet_at - time.monotonic()))
         with self._lock:
             if is_concurrent:
+                if self._released:
+                    self._warnings.add("race of threads", _UNCERTAIN_WINNER.format(key.name))
                 self._quiet_at = time.monotonic() + _REACTION_TIME / (1 + self._released // 10)
                 self._released += 1
             turn.is_over = True
