@@ -10,7 +10,7 @@ import django
 import pytest
 from django.apps import apps
 from django.core.management import call_command
-from django.db import connection, transaction
+from django.db import OperationalError, connection, connections, transaction
 from django.db.models.functions import Now
 from support import PATIENCE, REPOSITORY, code_blocks, eventually
 
@@ -28,6 +28,7 @@ if host := os.environ.get("OUTBOX_POSTGRES"):
     DATABASES["default"] = {"ENGINE": "django.db.backends.postgresql", "HOST": host, "NAME": "postgres", "USER": "mw"}
     DATABASES["default"]["OPTIONS"] = {"options": "-c default_transaction_isolation=serializable"}
 DATABASES["orders"] = {"ENGINE": "django.db.backends.sqlite3", "NAME": __file__ + ".orders"}
+DATABASES["audit"] = {"ENGINE": "django.db.backends.sqlite3", "NAME": __file__ + ".audit"}
 """
 
 # A relay that kills itself before or after its first submit.
@@ -181,8 +182,6 @@ def block(using, commits=True):
 
 def test_a_transaction_on_another_database(rows, queue):
     call = note.options(queue=queue).prepare
-    with block("orders"), pytest.raises(transaction.TransactionManagementError, match="pass using='orders'"):
-        outbox.enqueue(call(0))
     for n, commits in (1, True), (2, False):
         with block("orders", commits):
             outbox.enqueue(call(n), using="orders")
@@ -191,6 +190,96 @@ def test_a_transaction_on_another_database(rows, queue):
     outbox.flush(using="orders")
     outbox.flush()
     assert numbers(queue) == [1, 3]
+
+
+def test_a_row_waits_for_the_commit_of_another_database(rows, queue, caplog):
+    from mwqueue.outbox import _transactions
+
+    _transactions._warn_once.cache_clear()
+    call = note.options(queue=queue).prepare
+    with block("orders", commits=False):
+        outbox.enqueue(call(0))
+        outbox.flush()
+    with contextlib.suppress(ZeroDivisionError), block("orders"):
+        transaction.on_commit(lambda: 1 / 0, "orders")
+        for n, commits in (1, True), (2, False), (3, True):
+            with block("orders", commits):
+                outbox.enqueue(call(n))
+        outbox.flush()
+        assert numbers(queue) == []
+    assert list(rows.order_by("due_at", "id")) == list(rows.order_by("id"))
+    outbox.flush()
+    assert (numbers(queue), rows.count()) == ([1, 3], 0)
+    assert caplog.text.count("pass using='orders'") == 1
+
+
+@pytest.mark.parametrize(("commits", "expected"), [(True, [1, 2]), (False, [2])])
+def test_a_held_row_keeps_its_place_in_its_order_key(rows, queue, commits, expected):
+    call = note.options(queue=queue, order_key=queue).prepare
+    with block("orders", commits):
+        outbox.enqueue(call(1))
+        outbox.enqueue(call(2), using="default")
+        outbox.flush()
+        assert numbers(queue) == []
+    outbox.flush()
+    assert numbers(queue) == expected
+
+
+def test_the_first_of_two_other_transactions_settles_a_row(rows, queue):
+    for n, commits in (1, True), (2, False):
+        with block("audit", not commits), block("orders", commits):
+            outbox.enqueue(note.options(queue=queue).prepare(n))
+    outbox.flush()
+    assert (numbers(queue), rows.count()) == ([1], 0)
+
+
+@pytest.mark.parametrize("error", [OperationalError, SystemExit])
+def test_a_failure_after_the_other_commit_only_delays_tasks(rows, queue, error):
+    def fail_updates(execute, sql, *arguments):
+        if sql.startswith("UPDATE"):
+            raise error
+        return execute(sql, *arguments)
+
+    with contextlib.suppress(SystemExit), connection.execute_wrapper(fail_updates), block("orders"):
+        for n in 1, 2:
+            outbox.enqueue(note.options(queue=queue).prepare(n))
+    assert rows.filter(due_at__gt=Now(), due_at__lte=Now() + timedelta(minutes=11)).update(due_at=Now()) == 2
+    outbox.flush()
+    assert numbers(queue) == [1, 2]
+
+
+def test_a_manual_transaction_on_another_database_is_not_followed(rows, queue):
+    call = note.options(queue=queue).prepare
+    transaction.set_autocommit(False, "orders")
+    try:
+        outbox.enqueue(call(1))
+        with block("orders"):
+            outbox.enqueue(call(2))
+        transaction.commit("orders")
+    finally:
+        connections["orders"].close()
+    outbox.flush()
+    assert numbers(queue) == [1, 2]
+
+
+def test_another_database_in_a_django_test_case(rows, queue):
+    from django.test import TestCase
+
+    class Case(TestCase):
+        databases = frozenset(["default", "orders"])
+
+    atomics, ran = Case._enter_atomics(), []
+    try:
+        transaction.on_commit(lambda: ran.append("earlier hook"), "orders")
+        for n, commits in (1, True), (2, False):
+            with Case.captureOnCommitCallbacks(using="orders", execute=True), block("orders", commits):
+                outbox.enqueue(note.options(queue=queue).prepare(n))
+        with block("orders"):
+            outbox.enqueue(note.options(queue=queue).prepare(3))
+        outbox.flush()
+    finally:
+        Case._rollback_atomics(atomics)
+    assert (numbers(queue), ran) == ([1, 3], [])
 
 
 def test_nested_transactions_on_two_databases(rows, queue):
@@ -388,9 +477,10 @@ def test_backend_of_django_tasks(rows, monkeypatch):
         transaction.set_rollback(True)
     with pytest.raises(exceptions.TaskResultDoesNotExist):
         lost.refresh()
-    with block("orders"), pytest.raises(transaction.TransactionManagementError, match="option outbox is 'orders'"):
+    with block("orders", commits=False):
         plain.enqueue(1)
-    result = plain.enqueue(2)
+    with block("orders"):
+        result = plain.enqueue(2)
     for count in 1, 0:
         found = plain.get_result(result.id)
         assert (found.id, found.status, found.args, rows.count()) == (result.id, "READY", [2], count)
