@@ -37,7 +37,6 @@
 //	EndLost        [as Requeue] · create T's status (lost)                 T runs at most once
 //	EndExpired     create T's status (expired)                             T is unassigned at its deadline
 //	Skip           create T's attempt (skipped) · create T's status        a dependency's condition is not met
-//	               · create T's order-skipped znode                        only for a scheduled step with an order key
 //	Unassign       delete /assign/W/T                                      the assignment is obsolete
 //	RemoveList     delete /assign/dead · create /deaths/death-n            see worker_death_records.go
 //	Deregister     delete /workers/dead                                    its session has not expired yet

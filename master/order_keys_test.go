@@ -5,8 +5,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/record/orderkey"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/task"
 )
@@ -96,101 +94,6 @@ func TestScheduledRunsCreateTheirStepsInOrder(t *testing.T) {
 					if step, _ := task.ParseSpec(data); step.StepOf != runs[i/2] {
 						q.t.Fatalf("%s is a step of %s, want %s", id, step.StepOf, runs[i/2])
 					}
-				}
-			})
-		})
-	}
-}
-
-func TestLongOnlyAPreventedScheduledStepBlocksAfterAFailover(t *testing.T) {
-	extract, transform, load := task.Seq(1).TaskID(), task.Seq(2).TaskID(), task.Seq(3).TaskID()
-	fail := func(q *cluster, w *fakeWorker) {
-		w.hasOnly(extract)
-		q.must(w.report(q.t.Context(), extract, task.OutcomeFailed, task.StatusFailed))
-		q.ends(load, task.StatusSkipped)
-	}
-	remove := func(q *cluster, paths ...string) {
-		var ops []coordinator.Op
-		for _, path := range paths {
-			ops = append(ops, coordinator.DeleteOp(path, coordinator.AnyVersion))
-		}
-		_, err := q.s.Multi(q.t.Context(), ops...)
-		q.must(err)
-	}
-	for name, tt := range map[string]struct {
-		change  func(steps []task.Step)
-		end     func(*cluster, *fakeWorker)
-		blocked int
-	}{
-		"upstream failure": {end: fail, blocked: 1},
-		"timeout":          {change: func(s []task.Step) { s[0].Spec.Delay = task.Duration(time.Hour) }, blocked: 1},
-		"skip by 1.2.0": {end: func(q *cluster, w *fakeWorker) {
-			fail(q, w)
-			time.Sleep(time.Second)
-			remove(q, task.Path(load)+"/"+orderkey.SkippedName)
-		}},
-		"own condition": {
-			change: func(s []task.Step) { s[2].Spec.If = "false" },
-			end: func(q *cluster, w *fakeWorker) {
-				for _, id := range []task.ID{extract, transform} {
-					w.hasOnly(id)
-					q.must(w.report(q.t.Context(), id, task.OutcomeDone, task.StatusDone))
-				}
-				q.ends(load, task.StatusSkipped)
-			},
-		},
-		"deleted upstream condition": {
-			change: func(s []task.Step) { s[0].Spec.If = "false" },
-			end: func(q *cluster, _ *fakeWorker) {
-				q.ends(load, task.StatusSkipped)
-				time.Sleep(time.Second)
-				remove(q, task.AttemptPath(extract, 1), task.StatusPath(extract), task.Path(extract))
-			},
-		},
-		"upstream cancel": {
-			change: func(s []task.Step) { s[0].Spec.Delay = task.Duration(time.Hour) },
-			end:    func(q *cluster, _ *fakeWorker) { q.cancel(extract) },
-		},
-		"cancel before the timeout": {
-			change: func(s []task.Step) { s[0].Spec.Delay = task.Duration(time.Hour) },
-			end:    func(q *cluster, _ *fakeWorker) { q.cancel(load) },
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(q *cluster, _ *faultyLink) {
-				m := q.master(inMemory)
-				q.leads(m)
-				w := q.registered("w", string(task.Registration{Slots: 4, Knows: task.Words(), Marks: true, Cancels: true}.Encode()))
-				ordered := task.Spec{Shell: "true", OrderKey: "k"}
-				steps := []task.Step{
-					{Name: "extract", Spec: task.Spec{Shell: "true"}},
-					{Name: "transform", Spec: task.Spec{Shell: "true"}, After: []task.StepAfter{{Step: 0}}},
-					{Name: "load", Spec: ordered, After: []task.StepAfter{{Step: 1}}},
-				}
-				if tt.change != nil {
-					tt.change(steps)
-				}
-				run := task.Spec{ScheduledAt: time.Now(), WorkflowTimeout: task.Duration(10 * time.Second), Workflow: &task.Workflow{Plan: steps}}
-				q.submit(1, string(run.WithRequires().Encode()))
-				time.Sleep(time.Second)
-				if tt.end != nil {
-					tt.end(q, w)
-				}
-				time.Sleep(15 * time.Second)
-
-				next := q.master(inMemory)
-				m.stop()
-				q.leads(next)
-				later := q.submit(1, string(ordered.WithRequires().Encode()))[0]
-				time.Sleep(3 * time.Second)
-				synctest.Wait()
-				if got := next.View(q.t.Context()).OrderKeys; got.Blocked != tt.blocked {
-					q.t.Fatalf("got %+v, want %d blocked keys", got, tt.blocked)
-				}
-				if tt.blocked > 0 {
-					w.has(0)
-				} else {
-					w.hasOnly(later)
 				}
 			})
 		})

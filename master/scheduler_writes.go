@@ -363,9 +363,6 @@ func (w writer) add(b *batch, i int, m board.Move, now time.Time) {
 	case board.ReleaseOrder:
 		b.add(i, other, createOp(orderReleasedPath(id), nil))
 	case board.Skip:
-		if m.KeepsOrder {
-			b.add(i, other, createOp(orderSkippedPath(id), nil))
-		}
 		b.add(i, other, attemptOp(m, task.OutcomeSkipped, now), statusOp(id, task.StatusSkipped))
 	case board.Refuse:
 		b.add(i, other, attemptOp(m, task.OutcomeFailed, now), statusOp(id, task.StatusFailed))

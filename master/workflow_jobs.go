@@ -91,11 +91,7 @@ func (j jobRunner) advance(ctx context.Context, job board.Job) (board.JobResult,
 		if err != nil {
 			return ending(task.StatusFailed, "%v", err), nil
 		}
-		ready := laterOf(manifest.Stat.Ctime, spec.Starts(data.Stat.Ctime))
-		return j.supervise(ctx, job, spec, m, ready, spec.Expires(data.Stat.Ctime))
-	case job.Stop == task.StatusExpired && job.KeepsOrder:
-		// The steps are cancelled without starting. They block their order keys until the run is repaired.
-		return j.createSteps(ctx, job, spec)
+		return j.supervise(ctx, job, spec, m, laterOf(manifest.Stat.Ctime, spec.Starts(data.Stat.Ctime)))
 	case job.Stop != "":
 		return ending(job.Stop, ""), nil
 	case job.Held:
@@ -215,6 +211,9 @@ func (j jobRunner) readFailure(ctx context.Context, s *workflow.FinishedStep, su
 	f, err := j.loadTask(ctx, s.ID)
 	s.Name, s.Last = cmp.Or(f.Spec.Step, f.Spec.Name), f.Last().Attempt
 	s.After, s.Tolerated, s.Finally = f.Spec.After, f.Spec.Tolerates(s.Status), f.Spec.Finally
+	if !f.Spec.OrderContinue && !f.Spec.AllowFailure {
+		s.OrderKey = f.Spec.OrderKey
+	}
 	succeeded[s.ID] = s.Tolerated
 	if _, known := succeeded[s.Last.SkippedFor]; err != nil || known || s.Last.SkippedFor == "" {
 		return err

@@ -54,7 +54,7 @@ func (j jobRunner) createSteps(ctx context.Context, job board.Job, spec task.Spe
 		return ending(task.StatusFailed, "cannot create its steps: %v", err), nil
 	case err != nil:
 		return board.JobResult{}, err
-	case spec.WorkflowTimeout > 0, job.Stop != "": // Deadlines and finally steps depend on the manifest's creation time.
+	case spec.WorkflowTimeout > 0: // The deadline depends on the manifest's creation time.
 		return j.advance(ctx, job)
 	}
 	return board.JobResult{Steps: m.Own, Unfinished: m.Own, HasAlert: spec.OnFailure != nil}, nil

@@ -15,19 +15,15 @@ import (
 
 // supervise returns the tasks that a workflow must wait for, or else its final state. It applies the workflow's
 // timeout and its finally steps. The ready parameter is the time at which the steps existed and the workflow's start time had come.
-// The expires parameter is the zero time if the workflow never expires.
-func (j jobRunner) supervise(ctx context.Context, job board.Job, spec task.Spec, m workflow.Manifest, ready, expires time.Time) (board.JobResult, error) {
+func (j jobRunner) supervise(ctx context.Context, job board.Job, spec task.Spec, m workflow.Manifest, ready time.Time) (board.JobResult, error) {
 	result, steps, succeeded, err := j.examineSteps(ctx, job, m)
 	result.HasAlert = spec.OnFailure != nil
 	switch {
 	case err != nil:
 	case len(result.Unfinished) == 0:
-		err = j.conclude(ctx, job, m, steps, succeeded, &result)
+		err = j.conclude(ctx, job, spec, m, steps, succeeded, &result)
 	case job.Stalled:
 		err = j.alertEarly(ctx, job.Unit.ID(), spec, m, steps)
-	}
-	if err == nil && job.Stop == task.StatusExpired && !spec.ScheduledAt.IsZero() {
-		err = j.markTimedOutSteps(ctx, result.Unfinished)
 	}
 	if err != nil || job.Stop == "" && spec.WorkflowTimeout == 0 {
 		return result, err
@@ -36,8 +32,7 @@ func (j jobRunner) supervise(ctx context.Context, job board.Job, spec task.Spec,
 	if err != nil {
 		return result, err
 	}
-	expiredFirst := !expires.IsZero() && !start.Before(expires)
-	if job.Stop != "" && !job.Started && (start.IsZero() || start.After(job.Now) || expiredFirst) {
+	if job.Stop != "" && !job.Started && (start.IsZero() || start.After(job.Now)) {
 		return result, nil // The workflow has not started, so there is nothing to clean up.
 	}
 	if limit := time.Duration(spec.WorkflowTimeout); limit > 0 {
@@ -59,7 +54,7 @@ func (j jobRunner) supervise(ctx context.Context, job board.Job, spec task.Spec,
 }
 
 // conclude stores the final state of a workflow whose steps have all finished in the result.
-func (j jobRunner) conclude(ctx context.Context, job board.Job, m workflow.Manifest, steps []workflow.FinishedStep, succeeded map[task.ID]bool, result *board.JobResult) error {
+func (j jobRunner) conclude(ctx context.Context, job board.Job, spec task.Spec, m workflow.Manifest, steps []workflow.FinishedStep, succeeded map[task.ID]bool, result *board.JobResult) error {
 	if result.HasAlert && result.HasFailure {
 		alert, _, err := readAlert(ctx, j.s, job.Unit.ID())
 		if err != nil {
@@ -74,6 +69,9 @@ func (j jobRunner) conclude(ctx context.Context, job board.Job, m workflow.Manif
 	status, attempt := workflow.Conclude(steps, hasSucceeded)
 	if job.Stop != "" {
 		status, attempt = workflow.ConcludeStopped(steps, hasSucceeded, job.Stop)
+	}
+	if !spec.ScheduledAt.IsZero() && job.Stop != task.StatusCancelled {
+		attempt.Warning = workflow.OrderWarning(job.Unit.ID(), steps, hasSucceeded)
 	}
 	attempt.Steps = m.Encode()
 	result.Status, result.Attempt = status, &attempt

@@ -361,7 +361,7 @@ func (p *planner) skipDependents() {
 	for p.budget > 0 && len(d.skips) > 0 {
 		u := shift(&d.skips)
 		if r, s := p.b.units.get(u), d.successors[u]; r != nil && s != nil && r.isPending() && r.state != waiting && r.attempts == 0 && !p.b.bulk.cancels(u) {
-			p.add(Move{Kind: Skip, Unit: u, Attempt: 1, Because: s.because, Why: s.why, KeepsOrder: p.b.keepsOrder(u)})
+			p.add(Move{Kind: Skip, Unit: u, Attempt: 1, Because: s.because, Why: s.why})
 		}
 	}
 }

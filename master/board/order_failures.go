@@ -10,8 +10,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// orderFailures tracks the failed tasks that block their order keys, or may do so. A step of a scheduled run
-// counts as failed if a failure or a timeout has skipped or cancelled it; package orderblock decides that.
+// orderFailures tracks the failed tasks that block their order keys, or may do so.
 //
 // A blocker stays in /tasks, where the next master finds it. When it is resubmitted, a ReleaseOrder move marks
 // it before the resubmission can start. The two tasks can then leave /tasks in any order.
@@ -70,7 +69,7 @@ func (f *orderFailures) release(u Unit) {
 // orderEnded handles the final status of any task.
 func (b *Board) orderEnded(u Unit, s task.Status) {
 	switch e := b.order.tasks[u]; {
-	case s == task.StatusDone || s == "", e != nil && (e.continues || !s.IsFailure() && !e.isScheduledStep):
+	case !s.IsFailure() || e != nil && e.continues:
 		b.leaveOrder(u)
 	case e != nil:
 		e.fail()
@@ -78,12 +77,6 @@ func (b *Board) orderEnded(u Unit, s task.Status) {
 	case !u.IsRange() && !b.units.wasRead(u) && slices.Contains(b.classes.supported, orderkey.Capability):
 		b.verifyFailure(u)
 	}
-}
-
-// keepsOrder reports whether a task may block its key after it has been skipped.
-func (b *Board) keepsOrder(u Unit) bool {
-	e := b.order.tasks[u]
-	return e != nil && e.isScheduledStep && !e.continues
 }
 
 func (e *orderedTask) fail() {
@@ -126,9 +119,6 @@ func (b *Board) failureRead(q Question, a *Answer) {
 		e.hasJournal = a.HasJournal
 		delete(f.unverified, u)
 		f.blockers[u] = false
-		if a.ReleasesOrder {
-			f.release(u)
-		}
 		b.orderChanged(e.group)
 	}
 }
@@ -183,9 +173,6 @@ func (b *Board) BlockedOrderKeys() (r orderkey.Report) {
 // blocker describes a failed task that blocks its key.
 func (b *Board) blocker(e *orderedTask) orderkey.Blocker {
 	v := orderkey.Blocker{Task: e.unit.ID().Short(), Waiting: len(e.group.tasks) - 1, InWorkflow: b.inUnfinishedWorkflow(e)}
-	if status := b.units.get(e.unit).status.String(); !task.Status(status).IsFailure() {
-		v.Status, v.InWorkflow = status, false // A retry of the step alone would be skipped again.
-	}
 	if v.InWorkflow && e.hasJournal {
 		v.InWorkflow, v.CancelFirst = false, e.stepOf.Short()
 	}

@@ -51,9 +51,8 @@ type orderedTask struct {
 	mustRead  bool // the barrier waits for a read in this term
 	failed    bool
 
-	isScheduledStep bool // the task may block the key even if it is skipped or cancelled
-	isNested        bool // the task has a parent, or is a step of a workflow
-	hasJournal      bool // set only for a failed step
+	isNested   bool // the task has a parent, or is a step of a workflow
+	hasJournal bool // set only for a failed step
 }
 
 // Before puts a started task first, because it keeps its key between attempts.
@@ -88,7 +87,6 @@ func (b *Board) joinOrder(u Unit, a *Answer) *orderedTask {
 	}
 	e := &orderedTask{unit: u, position: u.Task, stepOf: s.StepOf, group: t.groups[key], continues: continuesOrder(s), after: b.barrierEnd()}
 	e.isNested = s.Parent != "" || s.StepOf != ""
-	e.isScheduledStep = s.StepOf != "" && !s.ScheduledAt.IsZero()
 	if first, ok := cmp.Or(s.RetryRoot, s.RetryOf).Seq(); ok && first.Compare(u.Task) < 0 {
 		e.position = first
 	}

@@ -133,7 +133,7 @@ func (s *orderSim) answer(q Question) Answer {
 		return Answer{Err: errors.New("connection lost")}
 	case j.gone:
 		return Answer{Deleted: true}
-	case q.Read == OrderBlock && !j.blocks():
+	case q.Read == OrderBlock && j.released:
 		return Answer{}
 	case q.Read != OrderBlock && j.status != "":
 		return Answer{Ended: true, Status: j.status, Since: s.now}
@@ -297,7 +297,7 @@ func TestBlockedOrderKeyDelaysNothingElse(t *testing.T) {
 	if wanted := b.SlotsWanted(); s.assigned != 2 || len(wanted) > 0 {
 		t.Errorf("%d tasks ran, and %v slots are wanted; want 2 and none", s.assigned, wanted)
 	}
-	if got := fmt.Sprint(b.BlockedOrderKeys(), b.Report(Unit{Task: 500}).Order); got != "{1 [{0 1000  false }] []} &{task-0000000000 failed false  }" {
+	if got := fmt.Sprint(b.BlockedOrderKeys(), b.Report(Unit{Task: 500}).Order); got != "{1 [{0 1000 false }] []} &{task-0000000000 failed false  }" {
 		t.Errorf("reports: %s", got)
 	}
 }

@@ -102,7 +102,7 @@ func (b *Board) postponeRun(u Unit, m *managedTask) bool {
 		return false
 	}
 	first, _ := b.firstActiveRun(run.series)
-	createsSteps := m.stop != task.StatusCancelled
+	createsSteps := m.stop == ""
 	run.isPostponed = createsSteps && (first != u || !b.hasReadOlderTasks(run))
 	if run.isPostponed {
 		b.runs.watch(run.series)

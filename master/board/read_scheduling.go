@@ -49,7 +49,7 @@ const (
 	StatusOnly                 // read only whether the unit has finished
 	EndOnly                    // like StatusOnly, but also search the history; the unit may have no record
 	Elements                   // read the states of an array's elements
-	OrderBlock                 // read the spec of an unsuccessful task; the answer has no spec unless the task blocks its order key
+	OrderBlock                 // read the spec of a failed task; the answer has no spec if the task has released its order key
 )
 
 // An Answer is the result of a read. The fields form groups, in order of precedence: if Err,
@@ -98,9 +98,6 @@ type Answer struct {
 	// Holder distinguishes Spec.Owner from other owners who have had that name. It is set only for order keys and
 	// singletons. If it is empty, Spec.Owner is used.
 	Holder string
-
-	// ReleasesOrder is true if an OrderBlock read has found a skipped step whose order key must be released.
-	ReleasesOrder bool
 
 	Awaited     []task.Seq // the tasks whose end wakes a suspended task
 	Compensates bool       // a cancellation makes the task run again, instead of ending it

@@ -35,9 +35,6 @@ type Move struct {
 	LostAfter  task.Duration   // see [task.Assignment].LostAfter
 	MarkStart  bool            // see [task.Assignment].MarkStart
 
-	// KeepsOrder is true if a Skip move marks a scheduled step, which may then block its order key.
-	KeepsOrder bool
-
 	// Reinstates is true if an Assign move repeats an attempt that was recorded as lost. The move deletes that record.
 	Reinstates bool
 
@@ -172,10 +169,6 @@ func (m Move) Cost() int {
 		return 3 + len(m.Saving.Parts) + len(m.Saving.Blocks)
 	case EndElements:
 		return len(m.Workers)
-	case Skip:
-		if m.KeepsOrder {
-			return 3
-		}
 	case Reassign, EndDead, EndLost, CancelLost, Hold, Release:
 		return 4
 	case Cancel:

@@ -45,15 +45,12 @@ type managedTask struct {
 // [Board.JobEnded].
 type Job struct {
 	Unit Unit
-	Stop task.Status // set if the workflow was cancelled or has expired; its steps must not start
+	Stop task.Status // set if the workflow was cancelled or has expired; the job must not create steps
 
 	Started bool      // this master has started the workflow's steps
 	Held    bool      // the workflow is held and may not have started; the job must not create steps
 	Stalled bool      // a step is waiting for its release, so the job must report the failed steps now
 	Now     time.Time // on ZooKeeper's clock
-
-	// KeepsOrder is true for a scheduled run with ordered steps, unless its steps are known to exist.
-	KeepsOrder bool
 
 	id uint32
 }
@@ -152,7 +149,7 @@ func (b *Board) Jobs() (jobs []Job) {
 		t.inFlight++
 		jobs = append(jobs, Job{
 			Unit: u, Stop: m.stop, Started: m.started, Held: r.state == held && !m.started, Stalled: m.isStalled && m.stop == "",
-			Now: b.clock.serviceNow(), KeepsOrder: b.runs.runs[u] != nil, id: t.lastJob,
+			Now: b.clock.serviceNow(), id: t.lastJob,
 		})
 		m.job, m.isDue, m.isStalled = t.lastJob, false, false
 		b.units.setState(r, moving)

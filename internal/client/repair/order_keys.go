@@ -10,7 +10,8 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/client/read"
 	"github.com/mwqueue/mw/internal/policy/rerun"
-	"github.com/mwqueue/mw/internal/store/orderblock"
+	"github.com/mwqueue/mw/internal/record/orderkey"
+	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
 )
@@ -144,18 +145,43 @@ func orderPosition(spec *task.Spec) task.ID { return cmp.Or(spec.RetryRoot, spec
 
 // blockerOf returns the task or its newest retry if that run blocks its order key, and otherwise "".
 func (c *Repairer) blockerOf(ctx context.Context, id task.ID) (blocker task.ID, err error) {
-	verdict := orderblock.Free
+	blocks := false
 	err = c.conn.WithSession(ctx, func(s *coordinator.Session) (err error) {
-		checker := orderblock.Checker{Session: s, Retries: c.finder}
-		if blocker, err = checker.Newest(ctx, id); err == nil {
-			verdict, err = checker.Examine(ctx, blocker)
+		if blocker, err = c.newestFinished(ctx, s, id); err == nil {
+			blocks, err = blocksOrderKey(ctx, s, blocker)
 		}
 		return err
 	})
-	if verdict != orderblock.Blocking {
+	if err != nil || !blocks {
 		return "", err
 	}
-	return blocker, err
+	return blocker, nil
+}
+
+// newestFinished returns the finished retry that has replaced a task, or else the task itself.
+func (c *Repairer) newestFinished(ctx context.Context, s *coordinator.Session, id task.ID) (task.ID, error) {
+	o, err := c.finder.Outcome(ctx, s, id, lookup.Everything)
+	if errors.Is(err, lookup.ErrNoTask) || errors.Is(err, lookup.ErrDamaged) || errors.Is(err, coordinator.ErrNoAuth) {
+		return id, nil
+	}
+	if err != nil || o.Status == "" {
+		return id, err
+	}
+	return o.Decider, nil
+}
+
+// blocksOrderKey reports whether a task has failed and still blocks its order key.
+func blocksOrderKey(ctx context.Context, s *coordinator.Session, id task.ID) (bool, error) {
+	isRelease := func(name string) bool { return name == orderkey.ReleasedName }
+	t, err := taskstore.Load(ctx, s, id, taskstore.Parts{Children: isRelease})
+	if errors.Is(err, taskstore.ErrNoTask) {
+		return false, nil
+	}
+	if err != nil || t.Place != taskstore.Live || !t.Status.IsFailure() {
+		return false, err
+	}
+	_, isReleased := t.Children[orderkey.ReleasedName]
+	return t.Spec.OrderKey != "" && !t.Spec.OrderContinue && !t.Spec.AllowFailure && !isReleased, nil
 }
 
 // orderedTasks returns the tasks of a run that have an order key. A step that has not been created yet has no ID.

@@ -56,16 +56,15 @@ func (c *steppedCluster) loadedYears() (years []int) {
 }
 
 func TestLongScheduledRunWaitsForTheRepairOfAnEarlierRun(t *testing.T) {
-	broken, timed := errors.New("broken"), incrementalLoad()
-	timed.WorkflowTimeout = task.Duration(5 * time.Minute)
+	broken, twoKeyed := errors.New("broken"), incrementalLoad()
+	twoKeyed.Workflow.Plan[0].Spec.OrderKey = "k"
 	failures := map[string]struct {
 		spec task.Spec
 		fail func(*steppedCluster)
 	}{
-		"failed step":   {incrementalLoad(), func(c *steppedCluster) { c.finishAttempts(nil); c.finishAttempts(broken) }},
-		"skipped step":  {incrementalLoad(), func(c *steppedCluster) { c.finishAttempts(broken) }},
-		"timed-out run": {timed, func(*steppedCluster) { time.Sleep(6 * time.Minute) }},
-		"plain task":    {task.Spec{Name: "load", Handler: "step", OrderKey: "k"}, func(c *steppedCluster) { c.finishAttempts(broken) }},
+		"failed step":           {incrementalLoad(), func(c *steppedCluster) { c.finishAttempts(nil); c.finishAttempts(broken) }},
+		"failed preceding step": {twoKeyed, func(c *steppedCluster) { c.finishAttempts(broken) }},
+		"plain task":            {task.Spec{Name: "load", Handler: "step", OrderKey: "k"}, func(c *steppedCluster) { c.finishAttempts(broken) }},
 	}
 	repairs := map[string]func(*steppedCluster, task.ID){
 		"resume":   func(c *steppedCluster, id task.ID) { must(c.queue.Resume(c.t.Context(), id, retries.Changes{})) },
@@ -96,6 +95,47 @@ func TestLongScheduledRunWaitsForTheRepairOfAnEarlierRun(t *testing.T) {
 				})
 			}
 		}
+	}
+}
+
+func TestScheduledRunWarnsIfLaterRunsCanOvertakeItsStep(t *testing.T) {
+	const warning = `later runs do not wait for load (2), because a skipped or cancelled step releases its order key; ` +
+		`run "mw resume 0", and give the preceding steps the same order-key if their failure must block later runs`
+	fail := func(c *steppedCluster, _ task.ID) { c.finishAttempts(errors.New("broken")) }
+	for name, tt := range map[string]struct {
+		change  func(*task.Spec)
+		end     func(*steppedCluster, task.ID)
+		loaded  []int
+		warning string
+	}{
+		"skipped step": {func(*task.Spec) {}, fail, []int{1991}, warning},
+		"timeout": {
+			func(s *task.Spec) { s.WorkflowTimeout = task.Duration(5 * time.Minute) },
+			func(*steppedCluster, task.ID) { time.Sleep(6 * time.Minute) }, []int{1991}, warning,
+		},
+		"cancelled run":  {func(*task.Spec) {}, func(c *steppedCluster, id task.ID) { c.control(ops.Cancel, id) }, []int{1991}, ""},
+		"unneeded step":  {func(s *task.Spec) { s.Workflow.Plan[0].Spec.If = "scheduled.year > 1990" }, fail, []int{1991}, ""},
+		"order-continue": {func(s *task.Spec) { s.Workflow.Plan[1].Spec.OrderContinue = true }, fail, []int{1991}, ""},
+		"blocked key":    {func(s *task.Spec) { s.Workflow.Plan[0].Spec.OrderKey = "k" }, fail, nil, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, spec := startSteppedCluster(t), incrementalLoad()
+				tt.change(&spec)
+				c.schedule("@yearly", task.OverlapQueue, spec)
+				_, first := backfillYears(t.Context(), c.queue, 1990, 1990, false)
+				c.settle()
+				tt.end(c, first[0])
+				backfillYears(t.Context(), c.queue, 1991, 1991, false)
+				c.succeed()
+				if got := c.loadedYears(); !slices.Equal(got, tt.loaded) {
+					t.Errorf("loaded %v, want %v", got, tt.loaded)
+				}
+				if got := must(c.queue.Describe(t.Context(), first[0], ops.Lookups{})).Last.Warning; got != tt.warning {
+					t.Errorf("the warning is %q, want %q", got, tt.warning)
+				}
+			})
+		})
 	}
 }
 
@@ -228,34 +268,22 @@ func TestBackfillWithoutAMasterKeepsTheOrder(t *testing.T) {
 	})
 }
 
-func TestRunThatExpiresBeforeItStartsBlocksItsOrderKey(t *testing.T) {
+func TestRunThatExpiresBeforeItStartsBlocksNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, connect := startWithoutMaster(t)
 		spec := incrementalLoad()
 		spec.Expire = task.Duration(5 * time.Minute)
-		cleanup := task.Spec{Name: "cleanup", Handler: "step", Finally: true}
-		spec.Workflow.Plan = append(spec.Workflow.Plan, task.Step{Name: "cleanup", Spec: cleanup, After: []task.StepAfter{{Step: 1, If: task.IfAny}}})
 		c.schedule("@yearly", "", spec)
 		_, expired := backfillYears(t.Context(), c.queue, 1990, 1990, false)
 		time.Sleep(6 * time.Minute)
 		backfillYears(t.Context(), c.queue, 1991, 1992, false)
 		connect()
 		c.succeed()
-		if got := c.loadedYears(); len(got) > 0 {
-			t.Fatalf("%v overtook the expired run", got)
+		if got := c.loadedYears(); !slices.Equal(got, []int{1991, 1992}) {
+			t.Errorf("loaded %v, want 1991 and 1992", got)
 		}
 		if got := must(c.queue.Describe(t.Context(), expired[0], ops.Lookups{})).State; got != string(task.StatusExpired) {
 			t.Errorf("the run is %s, want expired", got)
-		}
-		for step, err := range c.queue.All(t.Context(), submit.Query{Name: "cleanup"}) {
-			if must(step, err).Group == ops.GroupDone {
-				t.Errorf("the finally step of %d ran", step.Spec.ScheduledAt.Year())
-			}
-		}
-		backfillYears(t.Context(), c.queue, 1990, 1992, false)
-		c.succeed()
-		if got, want := c.loadedYears(), []int{1990, 1991, 1992}; !slices.Equal(got, want) {
-			t.Errorf("loaded %v, want %v", got, want)
 		}
 	})
 }

@@ -23,6 +23,9 @@ type FinishedStep struct {
 	Tolerated bool // the step has had an allowed failure
 	Finally   bool
 	Reported  bool // an [Alert] has reported the step's failure
+
+	// OrderKey is the key that a failure of the step blocks. It is empty if the key continues after a failure.
+	OrderKey string
 }
 
 // Unneeded returns the steps that were skipped although nothing went wrong. Such a step has a false
@@ -111,7 +114,7 @@ func failedCleanups(steps []FinishedStep) []FinishedStep {
 	return slices.DeleteFunc(slices.Clone(steps), func(s FinishedStep) bool { return !s.Finally || !s.Status.IsFailure() })
 }
 
-// maxNamedSteps limits the unfinished steps that [TimeoutText] names.
+// maxNamedSteps limits the steps that [TimeoutText] and [OrderWarning] name.
 const maxNamedSteps = 5
 
 // TimeoutText explains the end of a workflow that has exceeded its timeout. It names the steps that the timeout has
@@ -138,6 +141,32 @@ func TimeoutText(steps []FinishedStep, limit time.Duration) string {
 		text += "; " + candidates[i].describe()
 	}
 	return text
+}
+
+// OrderWarning returns a warning if the later runs of a schedule can overtake a needed step of the run with the given
+// ID, and otherwise "". A skipped or cancelled step releases its order key, unless a failed step blocks the same key.
+func OrderWarning(run task.ID, steps []FinishedStep, succeeded func(task.ID) bool) string {
+	unneeded, blocked := Unneeded(steps, succeeded), make(map[string]bool)
+	for _, s := range steps {
+		blocked[s.OrderKey] = blocked[s.OrderKey] || s.Status.IsFailure()
+	}
+	var names []string
+	for _, s := range steps {
+		wasPrevented := s.Status == task.StatusCancelled || s.Status == task.StatusSkipped && !unneeded[s.ID]
+		if wasPrevented && s.OrderKey != "" && !blocked[s.OrderKey] {
+			names = append(names, s.label())
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	list := strings.Join(names[:min(len(names), maxNamedSteps)], ", ")
+	if len(names) > maxNamedSteps {
+		list += fmt.Sprintf(" and %d more", len(names)-maxNamedSteps)
+	}
+	const format = `later runs do not wait for %s, because a skipped or cancelled step releases its order key; ` +
+		`run "mw resume %s", and give the preceding steps the same order-key if their failure must block later runs`
+	return fmt.Sprintf(format, list, run.Short())
 }
 
 func (s FinishedStep) label() string {

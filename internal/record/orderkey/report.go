@@ -9,13 +9,6 @@ const (
 
 	// ReleasedName is the child znode of a failed task that has stopped blocking its order key.
 	ReleasedName = "order-released"
-
-	// SkippedName is the child znode of a scheduled step that was skipped because of a dependency, and that kept its
-	// place in the order. The step blocks its key if the cause is a failure.
-	SkippedName = "order-skipped"
-
-	// TimeoutName is the child znode of a scheduled step that was unfinished when its workflow timed out or expired.
-	TimeoutName = "order-timeout"
 )
 
 // A Wait describes why a task does not have its order key.
@@ -45,9 +38,6 @@ type Blocker struct {
 	Task    string `json:"task"`    // the short ID
 	Waiting int    `json:"waiting"` // the number of later tasks with the key
 
-	// Status is "skipped" or "cancelled" for a step that a failure of its scheduled run has kept from succeeding.
-	Status string `json:"status,omitempty"`
-
 	// InWorkflow is set if the task is a step of an unfinished workflow, and has no journal. For such a step with a
 	// journal, CancelFirst is the workflow's short ID: a retry would repeat the journal's steps, and a resume needs a
 	// finished workflow.
@@ -73,9 +63,6 @@ type Problem struct{ Task, Text, Remedy string }
 func (r Report) Problems() (problems []Problem) {
 	for i, b := range r.Oldest {
 		text := fmt.Sprintf("task %s failed and blocks its order key (%d waiting)", b.Task, b.Waiting)
-		if b.Status != "" {
-			text = fmt.Sprintf("step %s of an unsuccessful scheduled run was %s and blocks its order key (%d waiting)", b.Task, b.Status, b.Waiting)
-		}
 		if i == len(r.Oldest)-1 && r.Blocked > len(r.Oldest) {
 			text += fmt.Sprintf(", one of %d blocked keys", r.Blocked)
 		}

@@ -7,7 +7,7 @@ import (
 )
 
 // sharedByRoles lists the packages that the master, the worker and the client may all import.
-const sharedByRoles = "internal/store/orderblock internal/policy/journal internal/store/durable internal/policy/lostfiles internal/policy/rerun internal/store/ledger internal/store/pastruns internal/store/nodes internal/launch/parent internal/data/blobstore internal/store/attempts internal/data/dependency internal/policy/retries internal/store/lookup internal/store/taskstore internal/policy/workflow coordinator task/... direct httpguard boottime machine metrics internal/security/certexpiry internal/sys/procmetrics internal/security/seal internal/security/formerowner internal/store/webhooks"
+const sharedByRoles = "internal/policy/journal internal/store/durable internal/policy/lostfiles internal/policy/rerun internal/store/ledger internal/store/pastruns internal/store/nodes internal/launch/parent internal/data/blobstore internal/store/attempts internal/data/dependency internal/policy/retries internal/store/lookup internal/store/taskstore internal/policy/workflow coordinator task/... direct httpguard boottime machine metrics internal/security/certexpiry internal/sys/procmetrics internal/security/seal internal/security/formerowner internal/store/webhooks"
 
 // importRules limits which packages of this module a package may import. Every rule that matches
 // a package applies to it. Test files are exempt.
