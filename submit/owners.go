@@ -3,6 +3,10 @@ package submit
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/audit"
@@ -61,30 +65,80 @@ func (p predecessors) own(t Task) bool {
 	return len(p.removals) > 0 && t.Spec.Owner == p.name && p.removals.HasTask(t.Submitted, seal.TokenOf(t.Spec.Seal))
 }
 
-// removedOwnersToken returns the token ID for the seal of a copy, if the original's owner has been removed.
-func (c *Client) removedOwnersToken(ctx context.Context, copied task.Spec) (_ seal.TokenID, isRemoved bool, err error) {
-	var removals formerowner.History
-	if task.CheckOwner(copied.Owner) == nil {
-		err = c.withSession(ctx, func(s *coordinator.Session) (err error) {
-			removals, err = formerowner.Read(ctx, s, copied.Owner, nil)
-			return err
+// A removalCache holds the removals that one submit has read, by owner name.
+type removalCache map[string]formerowner.History
+
+// keepRemovedOwner seals the copy of a removed owner's task with a token ID that the removal record recognizes. The
+// copy is newer than the record, so it would otherwise belong to the name's next owner. If the original's owner has not
+// been removed, the copy is unchanged.
+func (c *Client) keepRemovedOwner(ctx context.Context, copied task.Spec, cache removalCache) (_ task.Spec, isRemoved bool, err error) {
+	removals, isCached := cache[copied.Owner]
+	if !isCached && task.CheckOwner(copied.Owner) == nil {
+		removals, err = fetch(ctx, c, "check the owner", func(s *coordinator.Session) (formerowner.History, error) {
+			return formerowner.Read(ctx, s, copied.Owner, nil)
+		})
+		if err != nil {
+			return copied, false, err
+		}
+		cache[copied.Owner] = removals
+	}
+	token, original := seal.TokenOf(anySeal(copied)), cmp.Or(copied.RetryOf, copied.RetryRoot)
+	if isListed := removals.Lists(token); isListed || len(removals) == 0 || original == "" {
+		return copied, isListed, nil
+	}
+	submitted, err := c.originalSubmitTime(ctx, copied, token)
+	if err != nil {
+		return copied, false, err
+	}
+	if token, isRemoved = removals.TokenForCopy(submitted, token); !isRemoved {
+		return copied, false, nil
+	}
+	key, err := c.ensureSealKey(ctx)
+	if errors.Is(err, coordinator.ErrNoAuth) {
+		const format = "%s %w: its owner %s was removed, so retry it with an administrator's token or a master's access file"
+		err = fmt.Errorf(format, original, ErrNotAgain, copied.Owner)
+	}
+	return key.Transfer(copied, token), true, err
+}
+
+// originalSubmitTime returns when an earlier run of a retry was submitted with the given token. A token has only one
+// owner, so that run has the retry's owner.
+func (c *Client) originalSubmitTime(ctx context.Context, retry task.Spec, token seal.TokenID) (time.Time, error) {
+	hasToken := func(t Task) bool { return anySeal(t.Spec) != "" && seal.TokenOf(anySeal(t.Spec)) == token }
+	root := cmp.Or(retry.RetryRoot, retry.RetryOf)
+	runs, err := c.Specs(ctx, slices.Compact([]task.ID{root, cmp.Or(retry.RetryOf, root)}))
+	if err == nil && !slices.ContainsFunc(runs, hasToken) { // A partial retry does not name the run that it copies.
+		runs, err = fetch(ctx, c, "read the retries of "+string(root), func(s *coordinator.Session) ([]Task, error) {
+			family, err := c.retries.Runs(ctx, s, root)
+			if err != nil {
+				return nil, err
+			}
+			ids := make([]task.ID, len(family))
+			for i, run := range family {
+				ids[i] = run.ID
+			}
+			return readTasks(ctx, s, ids, nil)
 		})
 	}
-	if err != nil || len(removals) == 0 {
-		return seal.TokenID{}, false, err
+	if err != nil {
+		return time.Time{}, err
 	}
-	token, submitted := seal.TokenOf(copied.Seal), removals[len(removals)-1].Time // Without an original, only the token counts.
-	if id := cmp.Or(copied.RetryOf, copied.RetryRoot); id != "" {
-		found, err := c.byID(ctx, id)
-		if err != nil {
-			return token, false, err
-		}
-		if original, ok := found[id]; ok && seal.TokenOf(original.Spec.Seal) == token {
-			submitted = original.Submitted
+	if i := slices.IndexFunc(runs, hasToken); i >= 0 {
+		return runs[i].Submitted, nil
+	}
+	const format = "%s %w: it is no longer stored, and may belong to a removed owner named %s; submit a new task"
+	return time.Time{}, fmt.Errorf(format, cmp.Or(retry.RetryOf, root), ErrNotAgain, retry.Owner)
+}
+
+// anySeal returns the seal of a task, or else of one of its hooks. If a client creates the steps of a workflow, the
+// workflow has seals only on its hooks.
+func anySeal(spec task.Spec) string {
+	for _, s := range []*task.Spec{&spec, spec.OnSuccess, spec.OnFailure} {
+		if s != nil && s.Seal != "" {
+			return s.Seal
 		}
 	}
-	token, isRemoved = removals.TokenForCopy(submitted, token)
-	return token, isRemoved, nil
+	return ""
 }
 
 // AuditLog returns the cluster's audit log. It is for mw's own packages.

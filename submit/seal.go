@@ -17,12 +17,13 @@ import (
 
 // sealAll applies [Client.seal] to specs that have no array values. It does not modify its argument.
 func (c *Client) sealAll(ctx context.Context, specs []task.Spec) (sealed []task.Spec, err error) {
-	if !caller.From(ctx).Verified && !slices.ContainsFunc(specs, mayNeedRenewal) {
+	if !caller.From(ctx).Verified && !slices.ContainsFunc(specs, isSealedRetry) {
 		return specs, nil
 	}
 	sealed = slices.Clone(specs)
+	removals := make(removalCache)
 	for i := 0; i < len(specs) && err == nil; i++ {
-		sealed[i], err = c.seal(ctx, specs[i], nil)
+		sealed[i], err = c.sealInBatch(ctx, specs[i], nil, removals)
 	}
 	return sealed, err
 }
@@ -32,6 +33,11 @@ func (c *Client) sealAll(ctx context.Context, specs []task.Spec) (sealed []task.
 // A copy of an existing task, such as a retry, keeps its owner and its seal. It never gains a seal:
 // otherwise a user who retries all of their failed tasks would vouch for forged tasks too.
 func (c *Client) seal(ctx context.Context, spec task.Spec, values [][]byte) (task.Spec, error) {
+	return c.sealInBatch(ctx, spec, values, make(removalCache))
+}
+
+// sealInBatch implements [Client.seal]. The tasks of a batch share the cache.
+func (c *Client) sealInBatch(ctx context.Context, spec task.Spec, values [][]byte, removals removalCache) (task.Spec, error) {
 	who, submitter := caller.From(ctx), seal.SubmitterFrom(ctx)
 	if submitter.Permits != nil && spec.Control == "" {
 		if err := submitter.Permits(spec); err != nil {
@@ -40,7 +46,7 @@ func (c *Client) seal(ctx context.Context, spec task.Spec, values [][]byte) (tas
 	}
 	switch correction := repair.CorrectionKey(ctx); {
 	case spec.Seal != "":
-		return c.sealCopy(ctx, spec)
+		return c.sealCopy(ctx, spec, removals)
 	case correction != nil && spec.StepOf != "":
 		return correction.Seal(spec, values, submitter.Token), nil
 	case !who.Verified, caller.Inherits(ctx), spec.Control != "", spec.RetryOf != "", spec.RetryRoot != "", spec.HookOf != "", spec.Schedule != "":
@@ -55,9 +61,17 @@ func (c *Client) seal(ctx context.Context, spec task.Spec, values [][]byte) (tas
 }
 
 // sealHooks seals the hooks of a new workflow whose steps the client creates. The workflow itself runs no command.
+// The hooks of a removed owner's workflow stay with that owner when the workflow runs again.
 func (c *Client) sealHooks(ctx context.Context, spec task.Spec) (task.Spec, error) {
-	if spec.OnSuccess == nil && spec.OnFailure == nil || caller.Inherits(ctx) {
+	if spec.OnSuccess == nil && spec.OnFailure == nil {
 		return spec, nil
+	}
+	if caller.Inherits(ctx) {
+		if anySeal(spec) == "" || isSubmittersSeal(ctx, anySeal(spec)) {
+			return spec, nil
+		}
+		kept, _, err := c.keepRemovedOwner(ctx, spec, make(removalCache))
+		return kept, err
 	}
 	sealed, err := c.seal(ctx, spec, nil)
 	spec.OnSuccess, spec.OnFailure = sealed.OnSuccess, sealed.OnFailure
@@ -66,7 +80,7 @@ func (c *Client) sealHooks(ctx context.Context, spec task.Spec) (task.Spec, erro
 
 // sealCopy updates the seal of a copy of a sealed task. If its owner submits the copy with another token, the
 // copy's attempts get the rights of that token. The copy of a removed owner's task stays with that owner.
-func (c *Client) sealCopy(ctx context.Context, spec task.Spec) (task.Spec, error) {
+func (c *Client) sealCopy(ctx context.Context, spec task.Spec, removals removalCache) (task.Spec, error) {
 	if mayNeedRenewal(spec) {
 		found, err := c.byID(ctx, spec.RetryOf)
 		if err == nil {
@@ -77,19 +91,26 @@ func (c *Client) sealCopy(ctx context.Context, spec task.Spec) (task.Spec, error
 		}
 	}
 	token := seal.SubmitterFrom(ctx).Token
-	if token == (seal.TokenID{}) || token == seal.TokenOf(spec.Seal) {
+	hasToken := token != (seal.TokenID{})
+	if isSubmittersSeal(ctx, spec.Seal) || !hasToken && !isSealedRetry(spec) {
 		return spec, nil
 	}
-	switch former, isRemoved, err := c.removedOwnersToken(ctx, spec); {
-	case err != nil:
-		return spec, fmt.Errorf("submit: %w", err)
-	case isRemoved:
-		token = former
-	case caller.From(ctx).Name != spec.Owner:
-		return spec, nil
+	spec, isRemoved, err := c.keepRemovedOwner(ctx, spec, removals)
+	if err != nil || isRemoved || !hasToken || caller.From(ctx).Name != spec.Owner {
+		return spec, err
 	}
 	key, err := c.ensureSealKey(ctx)
 	return key.Transfer(spec, token), err
+}
+
+// isSubmittersSeal reports whether the request has a token, and the seal names that token.
+func isSubmittersSeal(ctx context.Context, s string) bool {
+	token := seal.SubmitterFrom(ctx).Token
+	return token != (seal.TokenID{}) && token == seal.TokenOf(s)
+}
+
+func isSealedRetry(spec task.Spec) bool {
+	return spec.Seal != "" && cmp.Or(spec.RetryOf, spec.RetryRoot) != ""
 }
 
 // mayNeedRenewal reports whether the spec is a sealed retry whose dependencies may have changed.

@@ -1,11 +1,19 @@
 package server
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/go-zookeeper/zk"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/client/repair"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/retries"
+	"github.com/mwqueue/mw/internal/record/secret"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -115,5 +123,90 @@ func TestReusedNameSharesNothingWithOldTasks(t *testing.T) {
 	f.expect(200, "", "bob", "PUT /v1/schedules/s", schedule)
 	if r := f.expect(200, `"task"`, "admin", "POST /v1/schedules/s/backfill", period); strings.Contains(r.text, `"exists"`) {
 		t.Errorf("the backfill counts the removed owner's run: %s", r.text)
+	}
+}
+
+// A retry is newer than the removal record. If the record does not list its token, it must still stay with the removed owner.
+func TestDirectRetryStaysWithRemovedOwner(t *testing.T) {
+	t.Parallel()
+	f, ctx := newFixture(t), t.Context()
+	open := func(cfg coordinator.Config) *submit.Client {
+		c := must(submit.Open(submit.Config{Coordinator: cfg}))
+		t.Cleanup(func() { c.Close() })
+		return c
+	}
+	retry := func(c *submit.Client, id task.ID, isBatch bool) (as task.ID, err error) {
+		err = c.Repairs().Retry(ctx, repair.Targets{IDs: []task.ID{id}, Matched: isBatch}, func(_ task.ID, ref repair.Ref, err error) error {
+			as = ref.ID
+			return err
+		})
+		return as, err
+	}
+	expect := func(id task.ID, part string) {
+		t.Helper()
+		f.expect(200, part, "admin", "GET /v1/tasks/"+id.Short()+"?wait=1m", "")
+	}
+	direct := open(f.queue.Coordinator())
+	s := must(direct.Session(ctx))
+
+	const withSecret, removed = `{"handler":"fail","run":"it ran","secret":{"DB":"DB"}}`, "owner bob was removed"
+	f.expect(204, "", "bob", "PUT /v1/secrets/DB", `{"value":"old password"}`)
+	old := f.run("bob", withSecret)
+	secrets := map[string]string{"DB": "DB"}
+	workflow := must(f.client("bob").SubmitWorkflow(ctx, task.Spec{
+		Workflow:  &task.Workflow{Plan: []task.Step{{Name: "a", Spec: task.Spec{Handler: "fail", Secrets: secrets}}}},
+		OnFailure: &task.Spec{Shell: `test -n "$DB"`, Secrets: secrets},
+	})).ID
+	expect(workflow, `"state":"failed"`)
+
+	must(0, f.server.tokens.RevokeToken(ctx, "bob"))
+	revocations, _, err := s.Children(ctx, auth.RevokedPath)
+	for _, id := range must(revocations, err) { // as if they had been pruned
+		must(0, s.Delete(ctx, auth.RevokedPath+"/"+id, coordinator.AnyVersion))
+	}
+	must(0, f.server.tokens.RecordRemoval(ctx, "bob"))
+	f.tokens["bob"] = must(f.server.tokens.CreateToken(ctx, auth.Token{Name: "bob", Role: auth.User}))
+	f.expect(204, "", "bob", "PUT /v1/secrets/DB", `{"value":"new password"}`)
+
+	last := old
+	for _, isBatch := range []bool{true, false} { // The second is the retry of a retry.
+		last = must(retry(direct, last, isBatch))
+		expect(last, removed)
+		f.expect(403, "removed owner", "bob", "POST /v1/tasks/"+last.Short()+"/retry", "")
+	}
+	expect(must(retry(direct, old, false)), removed)
+
+	resumed := must(direct.ResumeWorkflow(ctx, workflow, retries.Changes{})).ID()
+	expect(must(direct.Steps(ctx, resumed))[0].ID, removed)
+	var hook task.ID
+	f.await("the hook", func() bool {
+		hook = must(f.client("admin").Describe(ctx, resumed, ops.Lookups{})).Hook
+		return hook != ""
+	})
+	expect(hook, removed)
+
+	own := f.run("bob", withSecret)
+	again := must(retry(direct, own, false))
+	expect(again, `"state":"failed"`)
+	if got := must(f.client("bob").Describe(ctx, again, ops.Lookups{})).Last.Error; !strings.Contains(got, "it ran") {
+		t.Errorf("the retry of the new owner's task failed with %q, want the handler's error", got)
+	}
+
+	orphan := must(must(direct.Specs(ctx, []task.ID{old}))[0].Repeat())
+	orphan.RetryOf, orphan.RetryRoot = "", task.Seq(1000).TaskID()
+	if _, err := direct.Submit(ctx, orphan); !errors.Is(err, submit.ErrNotAgain) {
+		t.Errorf("a retry without a stored original: got %v, want a refusal", err)
+	}
+
+	// Hide the seal key from new clients, as a client access file does.
+	conn, _, err := zk.Connect([]string{f.queue.addr}, time.Minute, zk.WithLogInfo(false))
+	defer must(conn, err).Close()
+	must(conn.SetACL(secret.KeyPath, zk.DigestACL(zk.PermAll, "master", "secret"), coordinator.AnyVersion))
+	keyless := open(f.queue.Coordinator())
+	if _, err := retry(keyless, old, false); !errors.Is(err, submit.ErrNotAgain) || !strings.Contains(err.Error(), removed) {
+		t.Errorf("a retry without the seal key: got %v, want a refusal", err)
+	}
+	for _, id := range []task.ID{own, last} { // Their seals need no change.
+		must(retry(keyless, id, false))
 	}
 }

@@ -118,6 +118,9 @@ func (all History) HasTask(submitted time.Time, token seal.TokenID) bool {
 	return len(all) > 0 && all.predecessorsOf(submitted, token) < len(all)
 }
 
+// Lists reports whether a record has the token, or has it as its stand-in ID.
+func (all History) Lists(token seal.TokenID) bool { return all.index(token.String()) >= 0 }
+
 // index returns the position of the removed owner who had a token, or -1.
 func (all History) index(token string) int {
 	return slices.IndexFunc(all, func(r Record) bool { return slices.Contains(r.Tokens, token) || r.standIn.String() == token })
@@ -162,7 +165,7 @@ func (all History) TokenForCopy(submitted time.Time, token seal.TokenID) (seal.T
 	switch i := all.predecessorsOf(submitted, token); {
 	case i == len(all):
 		return token, false
-	case all.index(token.String()) >= 0:
+	case all.Lists(token):
 		return token, true
 	default:
 		return all[i].standIn, true
