@@ -71,18 +71,3 @@ func laterRuns(ctx context.Context, q Queue, workflow task.ID) (runs []task.ID, 
 	slices.SortFunc(runs, task.CompareIDs)
 	return runs, nil
 }
-
-// WaitForNewestRun is like [Waiter.WaitWithRetries], but after a success it continues with the [NewestRun].
-func WaitForNewestRun(ctx context.Context, q Queue, ref Ref) (submit.Result, error) {
-	for {
-		r, err := q.WaitWithRetries(ctx, ref)
-		if err != nil || r.Status != task.StatusDone {
-			return r, err
-		}
-		newest, err := NewestRun(ctx, q, ref.ID)
-		if err != nil || task.CompareIDs(newest, ref.ID) <= 0 || task.CompareIDs(newest, r.ID) <= 0 {
-			return r, err
-		}
-		ref = Ref{ID: newest}
-	}
-}

@@ -71,26 +71,21 @@ func TestRetryOfOldElementsIsRefusedIfTheListHasChanged(t *testing.T) {
 	})
 }
 
-func TestWaitFollowsTheResumeOfASuccessfulRun(t *testing.T) {
+func TestNewestRunFollowsTheResumeOfASuccessfulRun(t *testing.T) {
 	inScene(t, func(s *scene) {
 		w := s.submit(task.Spec{}, step("extract", task.Spec{}), step("load", task.Spec{}, task.StepAfter{}))
 		s.expect(w.ID, "done", "extract load")
-		for _, tt := range []struct {
-			broken string
-			want   task.Status
-		}{{"load", task.StatusFailed}, {"", task.StatusDone}, {"load", task.StatusFailed}} {
-			s.set("", tt.broken)
+		for _, broken := range []string{"load", "", "load"} {
+			s.set("", broken)
 			next := must(s.resumeWith(w.ID, rerun.Request{From: []string{"load"}}))
-			for _, c := range []struct {
-				ref, newest task.ID
-				want        task.Status
-			}{
-				{w.ID, next, tt.want},
-				{w.Steps[0].ID, w.Steps[0].ID, task.StatusDone},
-				{w.Steps[1].ID, must(ops.FindStep(s.ctx, s.queue, next, "load")), tt.want},
+			must(s.queue.Wait(s.ctx, ops.Ref{ID: next}))
+			for id, want := range map[task.ID]task.ID{
+				w.ID:          next,
+				w.Steps[0].ID: w.Steps[0].ID,
+				w.Steps[1].ID: must(ops.FindStep(s.ctx, s.queue, next, "load")),
 			} {
-				if r := must(ops.WaitForNewestRun(s.ctx, s.queue, ops.Ref{ID: c.ref})); r.ID != c.newest || r.Status != c.want {
-					t.Errorf("the wait for %s returned %s as %s, want %s as %s", c.ref, r.ID, r.Status, c.newest, c.want)
+				if got := must(ops.NewestRun(s.ctx, s.queue, id)); got != want {
+					t.Errorf("the newest run of %s is %s, want %s", id, got, want)
 				}
 			}
 		}

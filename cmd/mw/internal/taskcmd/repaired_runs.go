@@ -2,6 +2,7 @@ package taskcmd
 
 import (
 	"cmp"
+	"context"
 	"errors"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
@@ -54,7 +55,7 @@ func chooseRun(c *cli.Context, client ops.Queue, id task.ID) (task.ID, error) {
 	}
 	repaired, err := repairedStep(c, client, id)
 	if err == nil && c.Bool("with-retries") && !hasFilters(c) {
-		repaired, err = ops.NewestRun(c.Context, client, repaired)
+		repaired, err = followLaterRuns(c.Context, client, repaired)
 	}
 	if err != nil {
 		return id, err
@@ -70,6 +71,25 @@ func chooseRun(c *cli.Context, client ops.Queue, id task.ID) (task.ID, error) {
 	if repaired != id || err == nil && len(o.Retries()) > 0 && !mergesRuns(c) {
 		console.Notef("%s was resumed or retried; --with-retries selects the repaired run", id)
 	}
+	return id, nil
+}
+
+// followLaterRuns returns the newest run of a workflow or step. A success is final, so if only the earlier run has
+// succeeded, it prints a warning and returns id.
+func followLaterRuns(ctx context.Context, client ops.Queue, id task.ID) (task.ID, error) {
+	newest, err := ops.NewestRun(ctx, client, id)
+	if err != nil || newest == id {
+		return id, err
+	}
+	later, err := client.Outcome(ctx, newest)
+	if err != nil || later.Succeeded() {
+		return newest, err
+	}
+	if own, err := client.Outcome(ctx, id); err != nil || !own.Succeeded() {
+		return newest, err
+	}
+	state := cmp.Or(string(later.Status), "unfinished")
+	console.Notef("warning: %s has succeeded, but its later run %s is %s; to use that run, pass its ID", id, newest, state)
 	return id, nil
 }
 

@@ -38,8 +38,8 @@ A filter is evaluated once, at the start. It excludes tasks that have been
 retried, unless you pass --state retried. If no task has the --name, the exit
 code is 125. A filter or key=K counts retries ("mw retry"): an array succeeds if
 each element has succeeded in some run. An ID stands for one run, unless you
-pass --with-retries. With that flag, a workflow or step stands for its
-newest run.
+pass --with-retries. A success is final: to wait for a later run of a successful
+workflow, pass that run's ID.
 
 On a terminal, a progress bar shows the numbers of done, failed and running
 tasks, and the estimated time left. Each array element counts as one task.
@@ -97,17 +97,16 @@ func waitAll(ctx context.Context, c *cli.Context, client ops.Queue, ids []task.I
 	out := console.AboveStatusLine(c.App.Writer)
 	for i, id := range ids {
 		wait, withRetries := client.Wait, countsRetries(c, i)
-		if c.Bool("with-retries") && !hasFilters(c) {
-			wait = func(ctx context.Context, ref ops.Ref) (submit.Result, error) {
-				return ops.WaitForNewestRun(ctx, client, ref)
-			}
-		} else if withRetries {
+		if withRetries {
 			wait = client.WaitWithRetries
 		}
 		g.Go(func() error {
 			r, err := wait(ctx, ops.Ref{ID: id})
 			if err == nil && len(r.Last.Elements) > 0 {
 				noteMaskedElements(ctx, client, ops.Selection{Ref: ops.Ref{ID: id}}, withRetries)
+			}
+			if err == nil && r.Status == task.StatusDone && c.Bool("with-retries") && !hasFilters(c) {
+				_, _ = followLaterRuns(ctx, client, id) // Only its warning matters.
 			}
 			mu.Lock()
 			defer mu.Unlock()
