@@ -22,45 +22,31 @@ import (
 
 // fanOut turns a task into an array, with one element for each item in the result of its
 // [task.EachItem] dependency. It stores the values, and then rewrites the spec. Without items, the task
-// is done.
+// is done. The retry of an array is compared with that array, because its client could not know the new items.
 func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, stored coordinator.Got) (board.JobResult, error) {
 	source := spec.Source(task.EachItem)
-	o, err := j.retries.Outcome(ctx, j.s, source, lookup.Everything)
-	var f taskstore.Snapshot
-	if err == nil {
-		f, err = j.loadTask(ctx, o.Decider)
+	fail := func(why any) (board.JobResult, error) { return cannotFanOut(source, why), nil }
+	items, end, err := j.readItems(ctx, spec, source)
+	if err != nil || end.Status != "" {
+		return end, err
 	}
-	if err != nil && !errors.Is(err, lookup.ErrNoTask) {
-		return board.JobResult{}, err
-	}
-	fail := func(why any) (board.JobResult, error) {
-		return ending(task.StatusFailed, "cannot fan out over the result of %s: %v", source, why), nil
-	}
-	last := f.Last().Attempt
-	switch {
-	case f.Spec.Tolerates(f.Status):
-		return skipping(source, "its dependency "+string(source)+" failed, so there are no items"), nil
-	case o.IsArray || len(last.Steps) > 0:
-		return fail("it is an array or a workflow, but the items must come from a single task")
-	case f.Status != task.StatusDone || last.Outcome == "" || last.ResultBytes > 0 && last.Artifacts.Result == "":
-		return fail("the result is no longer stored; run that task again")
-	case last.ResultMasked:
-		return fail(attempts.MaskedResultWarning + "; use a secret that does not occur in the items, and run that task again")
-	case last.ResultBytes > maxFanOutBytes:
-		return fail(fmt.Sprintf("it has %d bytes, but at most %d MiB are allowed; list file names instead of their contents", last.ResultBytes, maxFanOutBytes>>20))
-	}
-	result, err := j.loadResult(ctx, last)
-	if dependency.IsPermanent(err) {
-		return fail(err)
-	} else if err != nil {
-		return board.JobResult{}, err
-	}
-	if needsList(spec, f.Spec) && isSingleValue(result) {
-		return fail("a fan-out needs a list, but the function returned a single value; return a list, such as list(result) for the keys of a dict")
-	}
-	items, err := workflow.ItemsFor(spec, result)
+	repeated, err := j.repeatedFanOut(ctx, spec)
 	if err != nil {
-		return fail(err)
+		return board.JobResult{}, err
+	}
+	if repeated.ID != "" {
+		old, _, err := j.readItems(ctx, spec, repeated.Spec.Source(task.EachItem))
+		switch {
+		case err != nil:
+			return board.JobResult{}, err
+		case workflow.SameItems(old, items):
+			items = old // The runs are merged by element number.
+		case spec.StepOf == "":
+			spec.RetryFresh = true
+		default: // The other steps of this run belong to the old list.
+			const format = `the list of items has changed since %s; use "mw resume --from %s %s" for the new list, or "mw retry %s.1-%d" for the old list`
+			return fail(fmt.Sprintf(format, repeated.ID, spec.Step, spec.StepOf.Short(), repeated.ID.Short(), repeated.Spec.Array.Count))
+		}
 	}
 	if len(items) == 0 {
 		done := ending(task.StatusDone, "")
@@ -81,6 +67,71 @@ func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, store
 		return fail(err)
 	}
 	return board.JobResult{}, err
+}
+
+// readItems returns the items in the result of a fan-out's source. If the result is unusable, it returns the
+// job result that ends the fan-out instead.
+func (j jobRunner) readItems(ctx context.Context, spec task.Spec, source task.ID) (items []json.RawMessage, end board.JobResult, _ error) {
+	o, err := j.retries.Outcome(ctx, j.s, source, lookup.Everything)
+	var f taskstore.Snapshot
+	if err == nil {
+		f, err = j.loadTask(ctx, o.Decider)
+	}
+	if err != nil && !errors.Is(err, lookup.ErrNoTask) {
+		return nil, end, err
+	}
+	fail := func(why any) ([]json.RawMessage, board.JobResult, error) {
+		return nil, cannotFanOut(source, why), nil
+	}
+	last := f.Last().Attempt
+	switch {
+	case f.Spec.Tolerates(f.Status):
+		return nil, skipping(source, "its dependency "+string(source)+" failed, so there are no items"), nil
+	case o.IsArray || len(last.Steps) > 0:
+		return fail("it is an array or a workflow, but the items must come from a single task")
+	case f.Status != task.StatusDone || last.Outcome == "" || last.ResultBytes > 0 && last.Artifacts.Result == "":
+		return fail("the result is no longer stored; run that task again")
+	case last.ResultMasked:
+		return fail(attempts.MaskedResultWarning + "; use a secret that does not occur in the items, and run that task again")
+	case last.ResultBytes > maxFanOutBytes:
+		return fail(fmt.Sprintf("it has %d bytes, but at most %d MiB are allowed; list file names instead of their contents", last.ResultBytes, maxFanOutBytes>>20))
+	}
+	result, err := j.loadResult(ctx, last)
+	if dependency.IsPermanent(err) {
+		return fail(err)
+	} else if err != nil {
+		return nil, end, err
+	}
+	if needsList(spec, f.Spec) && isSingleValue(result) {
+		return fail("a fan-out needs a list, but the function returned a single value; return a list, such as list(result) for the keys of a dict")
+	}
+	items, err = workflow.ItemsFor(spec, result)
+	if err != nil {
+		return fail(err)
+	}
+	return items, end, nil
+}
+
+func cannotFanOut(source task.ID, why any) board.JobResult {
+	return ending(task.StatusFailed, "cannot fan out over the result of %s: %v", source, why)
+}
+
+// repeatedFanOut returns the array that a fan-out retries, directly or through retries that never received items.
+// It returns the zero Snapshot if there is no such array, or if a resume has started the fan-out over.
+func (j jobRunner) repeatedFanOut(ctx context.Context, spec task.Spec) (taskstore.Snapshot, error) {
+	for spec.RetryOf != "" && !spec.RetryFresh {
+		t, err := j.loadTask(ctx, spec.RetryOf)
+		switch {
+		case err != nil || t.Spec.StepOf != spec.StepOf || t.Spec.Source(task.EachItem) == "":
+			return taskstore.Snapshot{}, err
+		case t.Spec.Array != nil:
+			return t, nil
+		case task.CompareIDs(t.Spec.RetryOf, spec.RetryOf) >= 0: // Hand-written specs may form a cycle.
+			return taskstore.Snapshot{}, nil
+		}
+		spec = t.Spec
+	}
+	return taskstore.Snapshot{}, nil
 }
 
 // needsList reports whether a fan-out of a Python workflow reads a function's result, whose JSON text is not

@@ -3,7 +3,6 @@ package repair
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -191,7 +190,8 @@ func (c *Repairer) mayHaveResults(ctx context.Context, ids ...task.ID) (found bo
 
 // withNewestInputs makes the retry of a step depend on the retries that have repeated its successful dependencies.
 // An array keeps the source of its items. If the list has changed, the retry is therefore refused, unless it is
-// limited to selected elements, such as the unsuccessful ones.
+// limited to selected elements, such as the unsuccessful ones. If the source's retry is unfinished, the array
+// depends on that retry; see [Repairer.resubmitFanOut].
 func (c *Repairer) withNewestInputs(ctx context.Context, spec task.Spec, selectsElements bool) (task.Spec, error) {
 	if spec.StepOf == "" || len(spec.After) == 0 {
 		return spec, nil
@@ -223,7 +223,7 @@ func (c *Repairer) withNewestInputs(ctx context.Context, spec task.Spec, selects
 				continue
 			}
 			switch {
-			case a.Each != task.EachItem || spec.Array == nil:
+			case a.Each != task.EachItem || spec.Array == nil, !selectsElements && rep.newest.Ended.IsZero():
 				spec.After[i].Task = rep.newest.ID
 			case !selectsElements:
 				if err := c.checkSameItems(ctx, spec, input.ID, rep.newest); err != nil {
@@ -248,22 +248,12 @@ func (c *Repairer) checkSameItems(ctx context.Context, fanOut task.Spec, source 
 	if err != nil && !errors.Is(err, taskstore.ErrNoTask) {
 		return err
 	}
-	if haveSameItems(old.Last.Result, repeated.Last.Result) {
+	oldItems, _ := workflow.Items(old.Last.Result) // An invalid list has no items, and a record omits a large result.
+	newItems, _ := workflow.Items(repeated.Last.Result)
+	if workflow.SameItems(oldItems, newItems) {
 		return nil
 	}
 	const format = `%s %w: %s has changed its list of items; use "mw resume --from %s %s" for the new list, or "mw retry %s" for the old list`
 	elements := RangeName(fanOut.RetryOf, *fanOut.Array, array.Range{Last: fanOut.Array.Count - 1})
 	return fmt.Errorf(format, fanOut.RetryOf, read.ErrNotAgain, repeated.ID, fanOut.Step, fanOut.StepOf.Short(), elements)
-}
-
-// haveSameItems reports whether two results list the same items, in any order. An empty result matches nothing,
-// because a record omits a large result.
-func haveSameItems(first, second []byte) bool {
-	sorted := func(result []byte) []json.RawMessage {
-		items, _ := workflow.Items(result) // An invalid list has no items.
-		slices.SortFunc(items, func(a, b json.RawMessage) int { return bytes.Compare(a, b) })
-		return items
-	}
-	items := sorted(first)
-	return len(items) > 0 && slices.EqualFunc(items, sorted(second), func(a, b json.RawMessage) bool { return bytes.Equal(a, b) })
 }

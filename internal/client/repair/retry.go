@@ -267,7 +267,13 @@ func (r *retrier) resubmitArray(ctx context.Context, id task.ID, spec task.Spec)
 	} else if narrows && r.partial[spec.RetryRoot] != "" && family[0].Status != task.StatusDone {
 		return Ref{}, nil
 	}
-	ref, err := r.resubmitElements(ctx, a, ranges, spec, family[0])
+	var ref Ref
+	hasNewSource := spec.Source(task.EachItem) != a.Spec.Source(task.EachItem)
+	if hasNewSource && retries.Count(ranges) == spec.Array.Count {
+		ref, err = r.resubmitFanOut(ctx, a, spec)
+	} else {
+		ref, err = r.resubmitElements(ctx, a, ranges, spec, family[0])
+	}
 	if err == nil {
 		r.partial[spec.RetryRoot] = ref.ID
 		if retries.Count(ranges) == all {
@@ -275,6 +281,22 @@ func (r *retrier) resubmitArray(ctx context.Context, id task.ID, spec task.Spec)
 		}
 	}
 	return ref, err
+}
+
+// resubmitFanOut submits the retry of a whole fan-out whose source has been retried. The retry has no items.
+// When the source has finished, the master compares the new list with the old list.
+func (c *Repairer) resubmitFanOut(ctx context.Context, a *Array, spec task.Spec) (ref Ref, err error) {
+	if concurrencyLimit(spec) > 0 {
+		err = c.checkNoOtherRun(ctx, spec)
+	}
+	if err == nil {
+		spec.EachJobs, spec.EachMaxFails = spec.Array.Together, spec.Array.MaxFails
+		ref, err = c.Resubmit(ctx, a.Spec, workflow.WithArray(spec, nil), create.Elements{})
+	}
+	if err != nil {
+		return Ref{}, fmt.Errorf("retry %s: %w", a.ID, err)
+	}
+	return ref, nil
 }
 
 // prepare returns the spec for a retry of t, with updated dependencies.
