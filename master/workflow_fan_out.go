@@ -18,6 +18,7 @@ import (
 	"github.com/mwqueue/mw/internal/syntax/jsonfields"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 )
 
 // fanOut turns a task into an array, with one element for each item in the result of its
@@ -35,14 +36,24 @@ func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, store
 		return board.JobResult{}, err
 	}
 	if repeated.ID != "" {
-		old, _, err := j.readItems(ctx, spec, repeated.Spec.Source(task.EachItem))
+		old, err := j.storedItems(ctx, repeated)
 		switch {
 		case err != nil:
 			return board.JobResult{}, err
 		case workflow.SameItems(old, items):
 			items = old // The runs are merged by element number.
+		case spec.StepOf == "" && len(items) == 0: // The next job ends the task.
+			spec.RetryFresh = true
+			data := jsonfields.KeepUnknown[task.Spec](stored.Bytes, spec.Encode())
+			if err = j.term.Write(ctx, coordinator.SetOp(task.Path(id), data, stored.Stat.Version)); isDefinite(err) {
+				return fail(err)
+			}
+			return board.JobResult{}, err
 		case spec.StepOf == "":
 			spec.RetryFresh = true
+		case old == nil:
+			const format = `the old list is not stored with %s, so the lists cannot be compared; use "mw resume --from %s %s"`
+			return fail(fmt.Sprintf(format, repeated.ID, spec.Step, spec.StepOf.Short()))
 		default: // The other steps of this run belong to the old list.
 			const format = `the list of items has changed since %s; use "mw resume --from %s %s" for the new list, or "mw retry %s.1-%d" for the old list`
 			return fail(fmt.Sprintf(format, repeated.ID, spec.Step, spec.StepOf.Short(), repeated.ID.Short(), repeated.Spec.Array.Count))
@@ -132,6 +143,35 @@ func (j jobRunner) repeatedFanOut(ctx context.Context, spec task.Spec) (taskstor
 		spec = t.Spec
 	}
 	return taskstore.Snapshot{}, nil
+}
+
+// storedItems returns the values of a finished array, in the order of its elements. It returns nil if any value is
+// unavailable, because the history has dropped the elements, or the array is a retry of only some elements.
+func (j jobRunner) storedItems(ctx context.Context, t taskstore.Snapshot) (items []json.RawMessage, _ error) {
+	shape := t.Spec.Array
+	if shape.Chosen {
+		family, err := j.retries.Family(ctx, j.s, t.ID, lookup.Everything)
+		if err != nil && !errors.Is(err, lookup.ErrNoTask) {
+			return nil, err
+		}
+		if err != nil || !family[0].Includes([]array.Range{{Last: shape.Count - 1}}) {
+			return nil, nil
+		}
+	}
+	for k := range shape.Values {
+		data, err := taskstore.Values.Read(ctx, j.s, t.ID, k)
+		if errors.Is(err, taskstore.ErrNoTask) || errors.Is(err, coordinator.ErrNoNode) {
+			return nil, nil
+		} else if err != nil {
+			return nil, err
+		}
+		values, err := array.ParseValues(data)
+		if err != nil {
+			return nil, nil // A damaged block is as unavailable as a missing block.
+		}
+		items = append(items, values...)
+	}
+	return items, nil
 }
 
 // needsList reports whether a fan-out of a Python workflow reads a function's result, whose JSON text is not

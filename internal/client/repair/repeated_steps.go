@@ -23,6 +23,7 @@ import (
 type repetition struct {
 	newest  read.Task   // the newest retry of the whole step, or zero
 	partial []read.Task // the later retries of some elements
+	done    read.Task   // the newest successful retry of the whole step, or zero
 }
 
 // repetitionOf reads the retries of a successful step. A cancelled or skipped retry does not count.
@@ -35,7 +36,7 @@ func (c *Repairer) repetitionOf(ctx context.Context, step read.Task) (rep repeti
 	if rerun.Earlier(step.ID, step.Spec) != "" { // earlier runs hold the other elements
 		elements = step.Spec.Array.Count
 	}
-	for i := len(family) - 1; i > 0 && rep.newest.ID == ""; i-- {
+	for i := len(family) - 1; i > 0 && rep.done.ID == ""; i-- {
 		run := family[i]
 		if run.Status == task.StatusCancelled || run.Status == task.StatusSkipped {
 			continue
@@ -47,9 +48,16 @@ func (c *Repairer) repetitionOf(ctx context.Context, step read.Task) (rep repeti
 			return rep, err
 		case t.Spec.StepOf != step.Spec.StepOf: // another run of the workflow
 		case t.Spec.Array != nil && run.Counts.All() < elements:
-			rep.partial = append(rep.partial, t)
+			if rep.newest.ID == "" {
+				rep.partial = append(rep.partial, t)
+			}
 		default:
-			rep.newest = t
+			if rep.newest.ID == "" {
+				rep.newest = t
+			}
+			if t.State == string(task.StatusDone) {
+				rep.done = t
+			}
 		}
 	}
 	return rep, nil
@@ -225,8 +233,8 @@ func (c *Repairer) withNewestInputs(ctx context.Context, spec task.Spec, selects
 			switch {
 			case a.Each != task.EachItem || spec.Array == nil, !selectsElements && rep.newest.Ended.IsZero():
 				spec.After[i].Task = rep.newest.ID
-			case !selectsElements:
-				if err := c.checkSameItems(ctx, spec, input.ID, rep.newest); err != nil {
+			case !selectsElements && rep.done.ID != "":
+				if err := c.checkSameItems(ctx, spec, input.ID, rep.done); err != nil {
 					return spec, err
 				}
 			}
@@ -237,9 +245,6 @@ func (c *Repairer) withNewestInputs(ctx context.Context, spec task.Spec, selects
 
 // checkSameItems refuses the retry of a fan-out if a successful retry of its source has produced other items.
 func (c *Repairer) checkSameItems(ctx context.Context, fanOut task.Spec, source task.ID, repeated read.Task) error {
-	if repeated.State != string(task.StatusDone) {
-		return nil
-	}
 	differs, err := c.dataDiffers(ctx, source, repeated, false)
 	if err != nil || !differs {
 		return err

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/client/create"
 	"github.com/mwqueue/mw/internal/client/read"
 	"github.com/mwqueue/mw/internal/policy/retries"
@@ -269,7 +270,13 @@ func (r *retrier) resubmitArray(ctx context.Context, id task.ID, spec task.Spec)
 	}
 	var ref Ref
 	hasNewSource := spec.Source(task.EachItem) != a.Spec.Source(task.EachItem)
-	if hasNewSource && retries.Count(ranges) == spec.Array.Count {
+	awaitsItems := hasNewSource && retries.Count(ranges) == spec.Array.Count
+	if awaitsItems {
+		if awaitsItems, err = r.masterComparesItems(ctx); err != nil {
+			return Ref{}, fmt.Errorf("retry %s: %w", id, err)
+		}
+	}
+	if awaitsItems {
 		ref, err = r.resubmitFanOut(ctx, a, spec)
 	} else {
 		ref, err = r.resubmitElements(ctx, a, ranges, spec, family[0])
@@ -281,6 +288,20 @@ func (r *retrier) resubmitArray(ctx context.Context, id task.ID, spec task.Spec)
 		}
 	}
 	return ref, err
+}
+
+// masterComparesItems reports whether the master compares the lists of a fan-out and its retry. A master before 1.3.0
+// would merge different items by their numbers, so a retry keeps its old items there. The comparison has no capability
+// of its own, and arrived in the same version as [create.WordBehindOlder].
+func (c *Repairer) masterComparesItems(ctx context.Context) (bool, error) {
+	err := c.conn.WithSession(ctx, func(s *coordinator.Session) error {
+		_, err := c.creator.CheckMasterSupports(ctx, s, []string{create.WordBehindOlder})
+		return err
+	})
+	if errors.Is(err, create.ErrNotUnderstood) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // resubmitFanOut submits the retry of a whole fan-out whose source has been retried. The retry has no items.

@@ -132,13 +132,20 @@ func WithArray(spec task.Spec, shape *task.Array) task.Spec {
 	return spec.WithRequires()
 }
 
-// SameItems reports whether two lists have the same items, in any order. An empty list matches nothing, because
-// it may stand for a result that is unavailable.
+// SameItems reports whether two lists have the same items, in any order and with any JSON spacing. An empty list
+// matches nothing, because it may stand for a result that is unavailable.
 func SameItems(first, second []json.RawMessage) bool {
-	sorted := func(items []json.RawMessage) []json.RawMessage {
-		return slices.SortedFunc(slices.Values(items), func(a, b json.RawMessage) int { return bytes.Compare(a, b) })
+	sorted := func(items []json.RawMessage) (texts []string) {
+		var text bytes.Buffer
+		for _, item := range items {
+			text.Reset()
+			json.Compact(&text, item) // an item is valid JSON
+			texts = append(texts, text.String())
+		}
+		slices.Sort(texts)
+		return texts
 	}
-	return len(first) > 0 && slices.EqualFunc(sorted(first), sorted(second), func(a, b json.RawMessage) bool { return bytes.Equal(a, b) })
+	return len(first) > 0 && slices.Equal(sorted(first), sorted(second))
 }
 
 // fieldPlaceholder matches a placeholder such as {name} or {name/}, with a preceding dollar sign if any.

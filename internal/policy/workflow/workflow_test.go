@@ -208,3 +208,13 @@ func TestGraphEscapesNames(t *testing.T) {
 		t.Errorf("DOT lacks %s:\n%s", want, g.DOT())
 	}
 }
+
+// Stored values are compact, but a result may have any spacing.
+func TestSameItemsIgnoresSpacing(t *testing.T) {
+	stored, _ := Items([]byte(`[{"n":1},"a b"]`))
+	for result, want := range map[string]bool{`["a b", {"n": 1}]`: true, `["ab", {"n": 1}]`: false} {
+		if items, _ := Items([]byte(result)); SameItems(stored, items) != want {
+			t.Errorf("SameItems with %s = %v, want %v", result, !want, want)
+		}
+	}
+}
