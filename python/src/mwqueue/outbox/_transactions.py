@@ -58,7 +58,7 @@ def watch(connection: Any, on_commit: Callable[[], None], on_rollback: Callable[
     pid = os.getpid()
 
     def on_discard() -> None:
-        # Django also discards hooks outside a rollback: after a commit, and when a forked process closes the connection.
+        # Django also discards hooks after a commit, and when a forked process closes the connection.
         if not committed.is_set() and not connection.autocommit and os.getpid() == pid:
             on_rollback()
 
