@@ -33,6 +33,11 @@
 // python/tests/test_released_tests.py runs its Python tests. Both take the files from the Git history.
 // The file changed_expectations.txt lists the expectations that differ on purpose.
 //
+// # The upgrade guide
+//
+// The guide has a table of the changes that programs of 1.2.0 may need. Each row has a test that shows the wrong
+// result with 1.2.0, and the effect of the change with the working tree. "make interop AREA=UpgradeGuide" runs them.
+//
 // # Mixed versions
 //
 // Other tests build a release from the Git history and run its servers, masters, workers and

@@ -1,0 +1,49 @@
+package compat_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/mwqueue/mw/mwtest"
+)
+
+func TestInteropUpgradeGuideAbsoluteInputs(t *testing.T) {
+	guideRow(t, "receives absolute paths")
+	requireInterop(t)
+	t.Parallel()
+	submitters, workers := t.TempDir(), t.TempDir()
+	input := filepath.Join(submitters, "data")
+	check(t, os.WriteFile(input, []byte("uploaded\n"), 0o644))
+	check(t, os.WriteFile(filepath.Join(workers, "data"), []byte("old\n"), 0o644))
+	// In the worker's mount namespace, the input's path leads to another file.
+	onAnotherHost := func(name string) []string {
+		if name != "worker" {
+			return nil
+		}
+		return []string{"unshare", "--mount", "sh", "-c", `mount --bind "$1" "$2" && shift 2 && exec "$@"`, "sh", workers, submitters}
+	}
+	startSite := func(binary string) *mwtest.Cluster {
+		c := start(t, mwtest.Config{Binary: binary, Via: onAnotherHost})
+		must(c.StartMaster("master"))(t)
+		startWorker(t, c, "worker", 1)
+		mw(t, c, "store", "set", t.TempDir())
+		return c
+	}
+	each := func(c *mwtest.Cluster, command string) (string, error) {
+		out, err := try(t, c, "each", "--input", "{}", command, ":::", input)
+		return strings.TrimSpace(out), err
+	}
+
+	old, upgraded := startSite(binaryOf(t, releases[3])), startSite(current)
+	if out, err := each(old, "cat {}"); out != "old" || err != nil {
+		t.Errorf("1.2.0 returned %q, %v, want the worker's file and a success", out, err)
+	}
+	if out, err := each(upgraded, "cat {}"); out != "" || exitCode(err) <= 0 {
+		t.Errorf("the working tree returned %q, %v, want a failure without output", out, err)
+	}
+	if out, err := each(upgraded, "cat {/}"); out != "uploaded" || err != nil {
+		t.Errorf("the changed command returned %q, %v, want the uploaded file", out, err)
+	}
+}
