@@ -1,10 +1,12 @@
 """The outbox's tests. They need their own process, because they configure Django; see test_outbox.py."""
 
 import contextlib
+import itertools
 import os
 import subprocess
 import sys
 from datetime import timedelta
+from unittest import mock
 
 import django
 import pytest
@@ -246,6 +248,96 @@ def test_a_failure_after_the_other_commit_only_delays_tasks(rows, queue, error):
     assert rows.filter(due_at__gt=Now(), due_at__lte=Now() + timedelta(minutes=11)).update(due_at=Now()) == 2
     outbox.flush()
     assert numbers(queue) == [1, 2]
+
+
+def fail_after(method, error):
+    """Make a method of the connection to `orders` raise an error after it has taken effect."""
+    original = getattr(connections["orders"], method)
+
+    def fail():
+        original()
+        raise error
+
+    return mock.patch.object(connections["orders"], method, fail)
+
+
+@pytest.mark.parametrize("error", [KeyboardInterrupt, SystemExit, TimeoutError])
+@pytest.mark.parametrize(("commits", "expected"), [(True, [2]), (False, [])])
+def test_an_interrupted_commit_keeps_its_row_held(rows, queue, error, commits, expected):
+    call = note.options(queue=queue).prepare
+    with pytest.raises(error), fail_after("_commit", error), block("audit"), block("orders"):
+        outbox.enqueue(call(1))
+    with block("orders", commits):
+        outbox.enqueue(call(2))
+        with block("orders", commits=False):
+            outbox.enqueue(call(3))
+    outbox.flush()
+    assert (numbers(queue), rows.update(due_at=Now())) == (expected, 1)
+    outbox.flush()
+    assert numbers(queue) == [*expected, 1]
+    assert not {"commit", "close", "set_autocommit"} & vars(connections["orders"]).keys()
+
+
+@pytest.mark.parametrize("then", ["rollback", "close"])
+def test_no_interruption_of_a_commit_loses_a_row(rows, queue, then):
+    def interrupt(frame, event, argument):
+        is_traced = frame.f_code.co_filename.endswith(("db/transaction.py", "base/base.py", "outbox/_transactions.py"))
+        if not is_traced or frame.f_code.co_name == "allow_thread_sharing":  # That property would keep its lock.
+            return None
+        if event == "line" and next(lines) == point:
+            raise KeyboardInterrupt
+        return interrupt
+
+    orders, tracer = connections["orders"], sys.gettrace()
+    for point in itertools.count():
+        lines, interruption = itertools.count(), None
+        try:
+            with transaction.atomic("orders"):
+                orders.cursor().execute(f"PRAGMA user_version = {point + 1}")
+                key = outbox.enqueue(note.options(queue=queue).prepare(point))
+                sys.settrace(interrupt)
+        except KeyboardInterrupt as error:
+            interruption = error  # Its traceback can hold commit hooks.
+        finally:
+            sys.settrace(tracer)
+        is_last = interruption is None
+        if then == "rollback":
+            with block("orders", commits=False):
+                interruption = None
+        for alias in "orders", "default":
+            connections[alias].close()
+            connections[alias].connection = None  # The interruption may have left an atomic block open.
+            connections[alias].connect()
+        if orders.cursor().execute("PRAGMA user_version").fetchone() == (point + 1,):
+            assert rows.filter(key=key).exists(), point
+        if is_last:
+            break
+    assert point > 20
+
+
+@pytest.mark.parametrize(("is_connected", "expected"), [(True, 0), (False, 1)])
+def test_a_failed_commit_withdraws_a_row_unless_the_connection_is_lost(rows, queue, is_connected, expected):
+    with (
+        pytest.raises(OperationalError),
+        mock.patch.object(connections["orders"], "_commit", side_effect=OperationalError),
+        contextlib.nullcontext() if is_connected else fail_after("_rollback", OperationalError),
+        block("orders"),
+    ):
+        outbox.enqueue(note.options(queue=queue).prepare(1))
+    assert rows.count() == rows.filter(due_at__gt=Now()).count() == expected
+
+
+def test_a_transaction_that_never_began_its_commit_withdraws_a_row(rows, queue):
+    call = note.options(queue=queue).prepare
+    with block("orders"):
+        outbox.enqueue(call(1))
+        connections["orders"].close()
+    with fail_after("_rollback", OperationalError), block("orders", commits=False):
+        outbox.enqueue(call(2))
+    with pytest.raises(transaction.TransactionManagementError), block("orders"):
+        outbox.enqueue(call(3))
+        transaction.set_autocommit(True, "orders")
+    assert rows.count() == 0
 
 
 def test_a_manual_transaction_on_another_database_is_not_followed(rows, queue):

@@ -28,7 +28,7 @@ from .._remote.submit_hooks import run_hooks
 from .._replay.declared.journal import recording
 from .._values.codec import encode
 from ._recovery import KEY_PREFIX, LEASE, key_of, lifetime, queue_of
-from ._transactions import other_transactions, watch
+from ._transactions import Transaction, other_transactions, watch
 from .models import Row
 
 P = ParamSpec("P")
@@ -93,12 +93,15 @@ def _settle_with_first(using: str, row_id: int, others: list[Any]) -> None:
     If the outcome is never recorded, the row becomes due after `_HOLD`, because the transaction may have committed.
     """
     is_settled = False
+    watched: list[Transaction] = []
 
     def settle(committed: bool) -> None:
         nonlocal is_settled
         if is_settled:
             return
         is_settled = True
+        if not committed and any(each.may_have_committed for each in watched):
+            return  # Another transaction finished first, but its commit hook did not run.
         try:
             _end_hold(using, row_id, committed)
         except db.Error as error:  # The application's transaction has finished, so it must not appear to fail.
@@ -106,7 +109,7 @@ def _settle_with_first(using: str, row_id: int, others: list[Any]) -> None:
             _log.error("outbox row %d will be submitted late; its transaction has %s: %s", row_id, outcome, error)
 
     for other in others:
-        watch(other, lambda: settle(committed=True), lambda: settle(committed=False))
+        watched.append(watch(other, lambda: settle(committed=True), lambda: settle(committed=False)))
 
 
 def _withdraw_uncommitted(using: str, row_id: int, key: str) -> None:
