@@ -33,105 +33,45 @@ func verdictOf(b bool) verdict {
 	return fails
 }
 
-// addBranches adds the parts of a conditional statement that a shell might run. It returns false for
-// any other node.
-func (j *jvmScripts) addBranches(node syntax.Node, add func(...*syntax.Stmt)) bool {
-	switch n := node.(type) {
-	case *syntax.IfClause:
-		for clause := n; clause != nil; clause = clause.Else {
-			add(clause.Cond...)
-			result := undecided
-			if len(clause.Cond) == 1 {
-				result = j.decide(clause.Cond[0])
-			}
-			if result != fails {
-				add(clause.Then...)
-			}
-			if result == holds {
-				break
-			}
-		}
-	case *syntax.BinaryCmd:
-		add(n.X)
-		result := j.decide(n.X)
-		skipped := n.Op == syntax.AndStmt && result == fails || n.Op == syntax.OrStmt && result == holds
-		if !skipped {
-			add(n.Y)
-		}
-	case *syntax.CaseClause:
-		if slices.ContainsFunc(n.Items, func(item *syntax.CaseItem) bool { return item.Op != syntax.Break }) {
-			return false // a branch falls through
-		}
-		for _, item := range n.Items {
-			result := j.agree(func(v shellVariables) verdict { return v.matches(n.Word, item.Patterns...) }, n.Word)
-			if result != fails {
-				add(item.Stmts...)
-			}
-			if result == holds {
-				break
-			}
-		}
-	default:
-		return false
-	}
-	return true
+// certainIf returns holds if b is true, and undecided otherwise.
+func certainIf(b bool) verdict {
+	return max(verdictOf(b), undecided)
 }
 
-// decide evaluates a condition that compares strings or tests for a file.
-func (j *jvmScripts) decide(stmt *syntax.Stmt) verdict {
-	result := undecided
-	switch cmd := stmt.Cmd.(type) {
-	case *syntax.BinaryCmd:
-		switch cmd.Op {
-		case syntax.AndStmt:
-			result = min(j.decide(cmd.X), j.decide(cmd.Y))
-		case syntax.OrStmt:
-			result = max(j.decide(cmd.X), j.decide(cmd.Y))
-		}
-	case *syntax.CallExpr:
-		result = j.agree(func(v shellVariables) verdict { return v.decideCommand(cmd.Args) }, cmd)
-	case *syntax.TestClause:
-		result = j.agree(func(v shellVariables) verdict { return v.decideTest(cmd.X) }, cmd)
-	}
-	if stmt.Negated {
-		return -result
-	}
-	return result
-}
-
-// startScriptVariable matches the variables that only a shell or ZooKeeper's start scripts define.
-var startScriptVariable = lazyregexp.New(`^(ZOO(BIN|BINDIR|CFG|MAIN|_LOG_DIR|KEEPER_PREFIX)|BASH.*|HOSTNAME|OSTYPE|E?UID|\W|\d+)$`)
-
-// agree returns the result of a condition if it is the same with and without the uncertain
-// assignments, and if the node uses only known variables.
-func (j *jvmScripts) agree(condition func(shellVariables) verdict, node syntax.Node) verdict {
-	vars := j.variables(0)
-	known := !j.hiddenState
-	syntax.Walk(node, func(node syntax.Node) bool {
-		if p, ok := node.(*syntax.ParamExp); ok && p.Param != nil && vars.get(p.Param.Value) == "" {
-			known = known && !startScriptVariable().MatchString(p.Param.Value)
-		}
-		return known
-	})
-	if !known {
+// agree returns the result of a condition if it is the same for all possible values of the
+// variables in a node.
+func (in *scriptInterpreter) agree(node syntax.Node, condition func(binding) verdict) verdict {
+	if in.lost {
 		return undecided
 	}
-	result := condition(vars)
-	for n := 1; n <= j.uncertain && result != undecided && !*vars.readHidden; n++ {
-		vars = j.variables(n)
-		if condition(vars) != result {
+	var names []string
+	if _, assigned := in.values["IFS"]; assigned {
+		names = append(names, "IFS")
+	}
+	bindings, exact := in.bindings(node, names...)
+	if !exact {
+		return undecided
+	}
+	result := undecided
+	for i, b := range bindings {
+		if in.filesChanged {
+			b[filesChangedKey] = ""
+		}
+		next := condition(b)
+		if next == undecided || i > 0 && next != result {
 			return undecided
 		}
-	}
-	if *vars.readHidden {
-		return undecided
+		result = next
 	}
 	return result
 }
 
+// filesChangedKey is in a binding if tests for files are undecided. It is not a valid variable name.
+const filesChangedKey = "files changed"
+
 // decideCommand evaluates the commands true, false, test and [.
-func (v shellVariables) decideCommand(words []*syntax.Word) verdict {
-	args, err := expandWith(v, func(cfg *expand.Config) ([]string, error) { return expand.Fields(cfg, words...) })
+func (b binding) decideCommand(words []*syntax.Word) verdict {
+	args, err := expandWith(b, func(cfg *expand.Config) ([]string, error) { return expand.Fields(cfg, words...) })
 	if err != nil || len(args) == 0 || strings.Contains(strings.Join(args, " "), unevaluated) {
 		return undecided
 	}
@@ -139,23 +79,45 @@ func (v shellVariables) decideCommand(words []*syntax.Word) verdict {
 	case args[0] == "true", args[0] == "false":
 		return verdictOf(args[0] == "true")
 	case args[0] == "test":
-		return decideOperands(args[1:])
+		args = args[1:]
 	case args[0] == "[" && args[len(args)-1] == "]":
-		return decideOperands(args[1 : len(args)-1])
+		args = args[1 : len(args)-1]
+	default:
+		return undecided
 	}
-	return undecided
+	if strings.ContainsAny(strings.Join(args, " "), "*?[(") { // a glob or a group
+		return undecided
+	}
+	if missingOperand().MatchString(strings.Join(args, "\n")) {
+		return fails
+	}
+	return b.decideOperands(args)
 }
 
+// missingOperand matches the operands, one per line, of a comparison that starts with an empty,
+// unquoted variable. That is a syntax error.
+var missingOperand = lazyregexp.New(`^(=|==|!=)\n\w+($|\n-[ao]\n)`)
+
 // decideOperands evaluates the operands of the test command.
-func decideOperands(args []string) verdict {
+func (b binding) decideOperands(args []string) verdict {
 	or, and := slices.Index(args, "-o"), slices.Index(args, "-a")
 	switch {
-	case slices.Contains(args, "("):
-		return undecided
-	case or > 0:
-		return max(decideOperands(args[:or]), decideOperands(args[or+1:]))
-	case and > 0:
-		return min(decideOperands(args[:and]), decideOperands(args[and+1:]))
+	case or >= 0 || and >= 0:
+		at := or
+		if or < 0 {
+			at = and
+		}
+		if at < 2 || at > len(args)-3 { // the operator may be an operand
+			return undecided
+		}
+		x, y := b.decideOperands(args[:at]), b.decideOperands(args[at+1:])
+		if or < 0 {
+			return min(x, y)
+		}
+		if x == undecided || y == undecided { // either side may be a syntax error
+			return undecided
+		}
+		return max(x, y)
 	case len(args) < 2:
 		return verdictOf(len(args) == 1 && args[0] != "")
 	case len(args) == 3 && slices.Contains([]string{"=", "==", "!="}, args[1]):
@@ -168,16 +130,17 @@ func decideOperands(args []string) verdict {
 		}
 		return verdictOf(x == y)
 	case args[0] == "!":
-		return -decideOperands(args[1:])
+		return -b.decideOperands(args[1:])
 	case len(args) > 2:
 		return undecided
 	}
 	switch args[0] {
 	case "-n", "-z":
 		return verdictOf((args[1] == "") == (args[0] == "-z"))
-	case "=", "==", "!=":
-		return fails // an unquoted variable is empty, which is a syntax error
 	case "-e", "-f", "-d", "-r", "-s":
+		if _, changed := b[filesChangedKey]; changed {
+			return undecided
+		}
 		info, err := os.Stat(args[1])
 		if errors.Is(err, fs.ErrNotExist) {
 			return fails
@@ -190,54 +153,54 @@ func decideOperands(args []string) verdict {
 }
 
 // decideTest evaluates an expression between [[ and ]].
-func (v shellVariables) decideTest(expr syntax.TestExpr) verdict {
+func (b binding) decideTest(expr syntax.TestExpr) verdict {
 	switch e := expr.(type) {
 	case *syntax.ParenTest:
-		return v.decideTest(e.X)
+		return b.decideTest(e.X)
 	case *syntax.Word:
-		return v.decideTest(&syntax.UnaryTest{Op: syntax.TsNempStr, X: e})
+		return b.decideTest(&syntax.UnaryTest{Op: syntax.TsNempStr, X: e})
 	case *syntax.UnaryTest:
 		if e.Op == syntax.TsNot {
-			return -v.decideTest(e.X)
+			return -b.decideTest(e.X)
 		}
-		if operand, ok := v.operand(e.X); ok {
-			return decideOperands([]string{e.Op.String(), operand})
+		if operand, ok := b.operand(e.X); ok {
+			return b.decideOperands([]string{e.Op.String(), operand})
 		}
 	case *syntax.BinaryTest:
 		right, _ := e.Y.(*syntax.Word)
 		switch e.Op {
 		case syntax.AndTest:
-			return min(v.decideTest(e.X), v.decideTest(e.Y))
+			return min(b.decideTest(e.X), b.decideTest(e.Y))
 		case syntax.OrTest:
-			return max(v.decideTest(e.X), v.decideTest(e.Y))
+			return max(b.decideTest(e.X), b.decideTest(e.Y))
 		case syntax.TsMatch, syntax.TsMatchShort:
-			return v.matches(e.X, right)
+			return b.matches(e.X, right)
 		case syntax.TsNoMatch:
-			return -v.matches(e.X, right)
+			return -b.matches(e.X, right)
 		}
 	}
 	return undecided
 }
 
 // operand returns the value of a word, or false if the value is unknown.
-func (v shellVariables) operand(expr syntax.TestExpr) (string, bool) {
+func (b binding) operand(expr syntax.TestExpr) (string, bool) {
 	word, ok := expr.(*syntax.Word)
 	if !ok {
 		return "", false
 	}
-	value, err := v.expand(word)
+	value, err := b.expand(word)
 	return value, err == nil && !strings.Contains(value, unevaluated)
 }
 
 // matches evaluates whether a word matches any of the shell patterns.
-func (v shellVariables) matches(expr syntax.TestExpr, patterns ...*syntax.Word) verdict {
-	value, ok := v.operand(expr)
+func (b binding) matches(expr syntax.TestExpr, patterns ...*syntax.Word) verdict {
+	value, ok := b.operand(expr)
 	if !ok {
 		return undecided
 	}
 	result := fails
 	for _, word := range patterns {
-		glob, err := expandWith(v, func(cfg *expand.Config) (string, error) { return expand.Pattern(cfg, word) })
+		glob, err := expandWith(b, func(cfg *expand.Config) (string, error) { return expand.Pattern(cfg, word) })
 		if err != nil || strings.Contains(glob, "(") { // an extended pattern, or a command's output
 			return undecided
 		}

@@ -136,9 +136,8 @@ func (s *settings) jvmProperties() map[string]string {
 	scripts := readJVMScripts(filepath.Dir(s.name), s.warnf)
 	properties := map[string]string{}
 	s.sources = map[string]string{}
-	vars := scripts.variables(0)
 	for _, variable := range jvmVariables {
-		flags := vars.get(variable)
+		flags := scripts.vars.get(variable)
 		if slices.Contains(strings.Fields(flags), unevaluated) {
 			s.warnf(variable, "lacks the flags that a command prints, because mw does not run the command: set them in zoo.cfg")
 		}
@@ -152,7 +151,7 @@ func (s *settings) jvmProperties() map[string]string {
 			}
 		}
 	}
-	for _, flags := range scripts.possibleFlags() {
+	for _, flags := range scripts.possible {
 		for name, value := range maps.Collect(systemProperties(flags)) {
 			if value != properties[name] {
 				s.noteUnapplied(name, value, errNeedsShell)

@@ -2,7 +2,11 @@ package servercmd
 
 import (
 	"fmt"
+	"maps"
+	"math/rand/v2"
 	"os"
+	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
@@ -323,5 +327,160 @@ func TestMaxBufferFlagIsLimitedOnlyInAnEnsemble(t *testing.T) {
 	cfg, err := configure(t, "--config", "zoo.cfg", "--id", "1", "--member", "1=127.0.0.1:2888,2=127.0.0.1:2889,3=127.0.0.1:2890")
 	if err != nil || cfg.MaxFrame != 15<<20 {
 		t.Errorf("a member accepts %d bytes: %v", cfg.MaxFrame, err)
+	}
+}
+
+const requireKey = "sessionRequireClientSASLAuth"
+
+var scriptAbbreviations = strings.NewReplacer(
+	"TEST", `[ "$SASL" = true ]`,
+	"REQUIRE", "JVMFLAGS=-Dzookeeper."+requireKey+"=true",
+	"FLAG", "-Dzookeeper."+requireKey,
+	"OPTS", "JVMFLAGS",
+)
+
+func TestRestrictionIsInactiveOnlyIfThatIsProved(t *testing.T) {
+	t.Setenv("SASL", "")
+	check := func(script string, wantRefused bool) {
+		t.Helper()
+		inConfigDir(t, "java.env", scriptAbbreviations.Replace(script))
+		if err := os.WriteFile("returns.env", []byte("SASL=true; [ -f zoo.cfg ] && return; SASL=false"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_, err := configure(t, "--config", "zoo.cfg")
+		if wantRefused && !strings.Contains(fmt.Sprint(err), "add --set "+requireKey+"=false") || !wantRefused && err != nil {
+			t.Errorf("%s: got %v", script, err)
+		}
+	}
+	for _, script := range []string{
+		`let SASL=1; [ -n "$SASL" ] && REQUIRE`,
+		`((SASL=1)); [ -n "$SASL" ] && REQUIRE`,
+		`A=SASL=1; echo $((A)); [ -n "$SASL" ] && REQUIRE`,
+		`A=SASL=1; [[ $A -eq 1 ]]; [ -n "$SASL" ] && REQUIRE`,
+		`printf -v SASL true; TEST && REQUIRE`,
+		`mapfile -t SASL <<<true; TEST && REQUIRE`,
+		`builtin read SASL <<<true; TEST && REQUIRE`,
+		`C=eval; $C SASL=true; TEST && REQUIRE`,
+		`declare -n R=SASL; SASL=false; R=true; TEST && REQUIRE`,
+		`declare -n R=OPTS; R=FLAG=true`,
+		`declare -l SASL; SASL=TRUE; TEST && REQUIRE`,
+		`readonly SASL=true; export SASL=false; TEST && REQUIRE`,
+		`trap SASL=true DEBUG; SASL=false; TEST && REQUIRE`,
+		`SASL=true; SASL=false & TEST && REQUIRE`,
+		`SASL=true; local SASL=false; TEST && REQUIRE`,
+		`REQUIRE; return; OPTS=`,
+		`REQUIRE; exit; OPTS=`,
+		`. ./returns.env; TEST && REQUIRE`,
+		`f() { REQUIRE; }; OPTS=-ea; f`,
+		`f() { F=FLAG=true; }; eval f; OPTS=$F`,
+		`[ $(id -u) = 0 ] && A=1; [ $(id -g) = 0 ] && B=1; [ "$A$A$B" = 1 ] && REQUIRE`,
+		`[ $(id -u) = 0 ] && F=FLAG=true; [ $(id -g) = 0 ] && F=; [ $(id -u) = 0 ] && OPTS=$F`,
+		`ON=false; read ON <<<true; OPTS=FLAG=$ON`,
+		`read SASL <<<1; OPTS=${SASL:+FLAG=true}`,
+		`F=FLAG=true; eval 'OPTS=$F'`,
+		`eval OPTS=FLAG="true"`,
+		`for f in FLAG=true; do OPTS="$OPTS $f"; done`,
+		`while read f; do OPTS=$f; done <<<FLAG=true`,
+		"while read f; do OPTS=$f; done <<END\nFLAG=true\nEND",
+		`touch made; [ -f made ] && REQUIRE`,
+		`A=$(touch made); [ -f made ] && REQUIRE`,
+		`[ -f jaas.* ] && REQUIRE`,
+		`[ -n "${SASL+set}" ] && REQUIRE`,
+		`[ -n "$RANDOM" ] && REQUIRE`,
+		`[ $SASL = a -o a = a ] || REQUIRE`,
+		`REQUIRE; ` + strings.Repeat(`[ $(id -u) = 0 ] && OPTS+=" -D$((A+1))"; A=1$A; `, 20) + `F=$OPTS; OPTS=; test -d . && OPTS=$F`,
+	} {
+		check(script, true)
+	}
+	for _, script := range []string{
+		// These three follow the style of Debian, Bitnami and Confluent.
+		"NAME=zookeeper\nZOOCFGDIR=/etc/$NAME/conf\nZOOCFG=\"$ZOOCFGDIR/zoo.cfg\"\nJMXLOCALONLY=false\nJAVA_OPTS=\"\"\n#REQUIRE",
+		". /missing/liblog.sh\nvars=(A B)\nfor v in \"${vars[@]}\"; do f=\"${v}_FILE\"\n" +
+			"if [[ -r \"${!f:-}\" ]]; then export \"${v}=$(< \"${!f}\")\"; unset \"$f\"; else warn skipped; fi\n# REQUIRE\ndone\n" +
+			"export OPTS=\"${OPTS:-} -Xmx${HEAP:-1024}m FLAG=false\"",
+		`if [ "x$HEAP" = x ]; then export HEAP="-Xmx512M"; fi; base=$(dirname $0); TEST && REQUIRE`,
+
+		`set -eu; ulimit -n 4096; umask 027; mkdir -p logs; /opt/bin/prepare; printf '%s\n' a; TEST && REQUIRE`,
+		`H=$(hostname -f | cut -d. -f1); [ -f missing ] && REQUIRE`,
+		`V=$(unknown); N=4; M=$((N * 2)); TEST && REQUIRE`,
+		`read A <zoo.cfg; let B=1; SASL=false; TEST && REQUIRE`,
+		`TEST && REQUIRE; eval "$A"; unknown`,
+		`SASL=true; unset SASL; TEST && REQUIRE`,
+		`readonly SASL=FALSE; [ "${SASL,,}" = true ] && REQUIRE`,
+		`if [ $(id -u) = 0 ]; then SASL=no; else SASL=off; fi; TEST && REQUIRE`,
+		`[ $SASL = true -a -f jaas.conf ] && REQUIRE`,
+		`for a in 1 2; do for b in *; do OPTS="$OPTS -Da=$a$b"; TEST && REQUIRE; done; done`,
+		`f() { unknown; REQUIRE; }`,
+		`f() { f; }; f; while true; do A=a$A; done`,
+		`REQUIRE; OPTS=-ea`,
+		`OPTS=FLAG=false; ` + strings.Repeat(`a && OPTS="$OPTS -Da=$(b) FLAG=false -D$c"; `, 20),
+		`SERVER_OPTS=FLAG=true; OPTS=FLAG=false`,
+	} {
+		check(script, false)
+	}
+}
+
+// If bash ends a generated script with the flag set, mw must apply the flag or report it.
+func TestNoRestrictionThatBashActivatesIsMissed(t *testing.T) {
+	bash, err := exec.LookPath("bash")
+	if err != nil {
+		t.Skip(err)
+	}
+	commands := strings.Split(`A=1;A=;B=1;B=$A;A=${B:-1};A=${B+1};: ${A:=1};unset A;export A=1 B=$A;A+=1;let A=1;((B=1));`+
+		`printf -v A 1;read B <<<1;mapfile -t A <<<1;declare -n B=A;readonly A;local A=;eval A=1;return;break;f;`+
+		`F=FLAG=true;F=;OPTS=$F;OPTS=;OPTS=FLAG=$A;OPTS=${B:+$F};OPTS+=" FLAG=false";REQUIRE;REQUIRE`, ";")
+	conditions := []string{`[ "$A" = 1 ]`, `[ -z "$B" ]`, `[[ $A != "$B" ]]`, `[ $A = 1 -o -n "$B" ]`, `[ -d . ]`, `! [ -d . ]`, `false`}
+	forms := []string{
+		"%[2]s", "%[2]s", "%[2]s; %[3]s", "%s && %[2]s", "%s || %[2]s", "if %s; then %s; else %s; fi",
+		"for i in 1 2; do %s && %s; %s; done", "case $A in 1) %[2]s;; *) %[3]s;; esac",
+	}
+	random := rand.New(rand.NewPCG(1, 2))
+	pick := func(list []string) string { return list[random.IntN(len(list))] }
+	statement := func(commands []string) string {
+		return fmt.Sprintf(pick(forms), pick(conditions), pick(commands), pick(commands)) + "\n"
+	}
+	inConfigDir(t, "java.env", "")
+	for _, name := range []string{"A", "B", "F"} {
+		t.Setenv(name, "")
+	}
+	withoutCall := slices.DeleteFunc(slices.Clone(commands), func(c string) bool { return c == "f" })
+	scripts := make([]string, 500)
+	var program strings.Builder
+	for i := range scripts {
+		script := "f() { " + statement(withoutCall) + "}\n"
+		for range 2 + random.IntN(4) {
+			script += statement(commands)
+		}
+		scripts[i] = scriptAbbreviations.Replace(script)
+		if err := os.WriteFile(fmt.Sprint(i), []byte(scripts[i]), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		fmt.Fprintf(&program, "(. ./%d; printf %%s \"$JVMFLAGS\"); echo\n", i)
+	}
+	cmd := exec.Command(bash)
+	cmd.Stdin = strings.NewReader(program.String())
+	output, err := cmd.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	isOn := func(properties map[string]string) bool {
+		return slices.Contains([]string{"true", "1"}, properties["zookeeper."+requireKey])
+	}
+	active := 0
+	for i, flags := range strings.Split(string(output), "\n") {
+		if !isOn(maps.Collect(systemProperties(flags))) {
+			continue
+		}
+		active++
+		if err := os.Rename(fmt.Sprint(i), "java.env"); err != nil {
+			t.Fatal(err)
+		}
+		s := settings{name: "zoo.cfg"}
+		if !isOn(s.jvmProperties()) && s.unapplied[requireKey] == nil {
+			t.Errorf("mw misses the flag in:\n%s", scripts[i])
+		}
+	}
+	if active < 50 {
+		t.Errorf("only %d scripts activate the flag", active)
 	}
 }
