@@ -1,6 +1,7 @@
 package condition
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -56,18 +57,62 @@ func isOrdered(operator string, a, b any, asText bool) (bool, error) {
 		}
 	case isTextA && isTextB && (asText || isX == isY || isYearAndDate(textA, textB) || isYearAndDate(textB, textA)):
 		order = compareTexts(textA, textB)
+	case isTextA && isTextB && version().MatchString(textA) && version().MatchString(textB):
+		return isOrderedVersion(operator, textA, textB)
 	default:
 		return false, fmt.Errorf("cannot evaluate %s %s %s: compare two numbers, two dates or two words", describe(a), operator, describe(b))
 	}
+	return satisfies(operator, order), nil
+}
+
+// satisfies reports whether an operator is true for the result of a three-way comparison.
+func satisfies(operator string, order int) bool {
 	switch operator {
 	case "<":
-		return order < 0, nil
+		return order < 0
 	case "<=":
-		return order <= 0, nil
+		return order <= 0
 	case ">":
-		return order > 0, nil
+		return order > 0
 	}
-	return order >= 0, nil
+	return order >= 0
+}
+
+// version matches digits and dots with an optional suffix. Without a dot, the suffix must start with a letter, which
+// excludes dates such as 2027-01-05.
+var version = lazyregexp.New(`^\d+((\.\d+)+([-+]\S+)?|-[A-Za-z]\S*)?$`)
+
+// isOrderedVersion compares two versions as text. It returns an error unless their numeric parts give the same answer.
+// If only a suffix distinguishes the versions, they have no known order: 1.2-rc1 precedes 1.2, but 1.2-1 follows it.
+func isOrderedVersion(operator, a, b string) (bool, error) {
+	order, answer := compareVersions(a, b), satisfies(operator, strings.Compare(a, b))
+	if answer != satisfies(operator, order) || order == 0 && strings.ContainsAny(a+b, "-+") {
+		return false, fmt.Errorf(`cannot evaluate %s %s %s: text order is unreliable for these versions; `+
+			`compare their parts, as in int(split(params.version, ".")[1])`, describe(a), operator, describe(b))
+	}
+	return answer, nil
+}
+
+// compareVersions orders two versions by their numeric parts. A missing part counts as 0.
+func compareVersions(a, b string) int {
+	return slices.CompareFunc(versionParts(a), versionParts(b), func(x, y string) int {
+		return cmp.Or(cmp.Compare(len(x), len(y)), strings.Compare(x, y))
+	})
+}
+
+// versionParts returns the numbers before a version's suffix, without leading zeros and without trailing parts that are 0.
+func versionParts(text string) []string {
+	if suffix := strings.IndexAny(text, "-+"); suffix >= 0 {
+		text = text[:suffix]
+	}
+	parts := strings.Split(text, ".")
+	for i, part := range parts {
+		parts[i] = strings.TrimLeft(part, "0")
+	}
+	for len(parts) > 0 && parts[len(parts)-1] == "" {
+		parts = parts[:len(parts)-1]
+	}
+	return parts
 }
 
 var datePrefix = lazyregexp.New(`^\d{4}[-/]\w`)

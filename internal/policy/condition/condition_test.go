@@ -106,6 +106,27 @@ func TestConditionIsRightOrFails(t *testing.T) {
 	}
 }
 
+func TestVersionsAreOrderedOnlyIfTextOrderIsRight(t *testing.T) {
+	for want, texts := range map[string][]string{
+		"true <nil>": {
+			`"1.2" < "1.2.1"`, `"1.3" > "1.2.9"`, `"2" > "1.10.0"`, `"22.04" <= "22.04.1"`, `"1.2" < "1.3.0-rc1"`,
+			`"1.2.3-1" > "1.2"`, `"17" < "21-ea"`, `"1.2.0" >= "1.2"`,
+		},
+		"false <nil>": {`"1.2" >= "1.2.1"`, `"1.3-rc1" < "1.2"`, `"1.2.0" < "1.2"`},
+		"cannot evaluate": {
+			`"1.9" < "1.10.0"`, `"1.10.0" < "1.9"`, `"9" < "10.0.1"`, `"1.2" >= "1.2.0"`, `"1.2" < "1.2-rc1"`, `"1.2-rc1" >= "1.2"`,
+			`trim(" ") < "1.2"`, `"N/A" > "1.2"`, `"1,000" < "2"`, `"1.5K" < "2"`, `"-1" < "1.2.1"`, `"2027-01-05" < "20270101"`,
+			`R.n > "1.2.1"`,
+		},
+	} {
+		for _, text := range texts {
+			if got := evaluate(text, time.Time{}); !strings.Contains(got, want) {
+				t.Errorf("%s: got %s, want %s", text, got, want)
+			}
+		}
+	}
+}
+
 func TestRunWithoutScheduleHasNoScheduledTime(t *testing.T) {
 	for text, want := range map[string]string{
 		`scheduled.day != 1`:                     "no scheduled time",
