@@ -127,6 +127,36 @@ func TestVersionsAreOrderedOnlyIfTextOrderIsRight(t *testing.T) {
 	}
 }
 
+func TestByteOfStringIsOnlyACharacterCode(t *testing.T) {
+	const result = `{"s": "abc", "u": "axe", "v": "12", "line": "a\n", "encoded": "[70]"}`
+	for want, texts := range map[string][]string{
+		"true <nil>": {
+			`R.s[0] == 97`, `97 == R?.s[0]`, `R.s[0] == R.u[0]`, `R.s[1] < R.u[1]`, `R.s[0] in [97, 98]`, `R.s[2] not in [97, 98]`,
+			`48 <= R.v[0] <= 57`, `R.line[-1] == 10`, `R.v[0] - 48 == 1`, `R.v[-1] % 2 == 0`, `int(R.v[0]) == 49`,
+			`R.s[0] != nil`, `(R.gone[0] ?? 32) == 32`, `(R.s[0] ?? 32) == 97`,
+		},
+		"false <nil>": {`R.s[0] != 97`, `R.s[1] == R.u[1]`},
+		"is a character code": {
+			`R.s[0] == "a"`, `R.s[0] != "failed"`, `R.s[0] == "97"`, `R.v[0] == 1`, `0 < R.v[0]`, `R.v[0] < 1000`, `int(R.v[0]) >= 2`,
+			`R.s[0] in ["a", 98]`, `[R.s[0]] == ["a"]`, `(R.s[0] ?? "") == "a"`, `R.s[0] startsWith "a"`, `R.s[0] != true`, `R.s[0]`,
+		},
+		"has no field":       {`R.s[3] == 97`, `R.s[-4] == 97`, `R.s[0].x == 1`, `R.s.x == 1`},
+		"decode it with":     {`R.encoded[0] > 50`},
+		"string[int] is und": {`steps.a.result[0] == 123`},
+	} {
+		for _, text := range texts {
+			var value bool
+			c, err := Compile(strings.ReplaceAll(text, "R", "fromJSON(steps.a.result)"))
+			if err == nil {
+				value, err = c.Evaluate(Facts{Steps: map[string]Step{"a": {"done", result}}})
+			}
+			if got := fmt.Sprint(value, err); !strings.Contains(got, want) {
+				t.Errorf("%s: got %s, want %s", text, got, want)
+			}
+		}
+	}
+}
+
 func TestRunWithoutScheduleHasNoScheduledTime(t *testing.T) {
 	for text, want := range map[string]string{
 		`scheduled.day != 1`:                     "no scheduled time",

@@ -1,6 +1,7 @@
 package condition
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/big"
@@ -15,7 +16,8 @@ import (
 // An evaluator computes the value of a syntax tree. The library's own machine is not used, because it reads a
 // missing field as nil, rounds large integers, and treats values of different types as unequal.
 //
-// A value is nil, a bool, a string, a number (*big.Int or float64), a []any or a map[string]any.
+// A value is nil, a bool, a string, a number (*big.Int or float64), a []any or a map[string]any. The methods lookUp,
+// member and builtin can also return a [stringByte].
 type evaluator struct {
 	variables map[string]any
 }
@@ -32,10 +34,8 @@ func (e evaluator) value(node ast.Node) (any, error) {
 		return integer(n.Value), nil
 	case *ast.FloatNode:
 		return n.Value, nil
-	case *ast.IdentifierNode, *ast.MemberNode, *ast.SliceNode:
-		return e.lookUp(n, false)
-	case *ast.ChainNode: // The path contains "?.".
-		return e.lookUp(n.Node, true)
+	case *ast.IdentifierNode, *ast.MemberNode, *ast.SliceNode, *ast.ChainNode:
+		return withoutByte(e.lookUp(n, false))
 	case *ast.ArrayNode:
 		return e.values(n.Nodes)
 	case *ast.MapNode:
@@ -47,11 +47,7 @@ func (e evaluator) value(node ast.Node) (any, error) {
 	case *ast.ConditionalNode:
 		return e.choose(n)
 	case *ast.BuiltinNode:
-		arguments, err := e.values(n.Arguments)
-		if err != nil {
-			return nil, err
-		}
-		return call(n.Name, arguments)
+		return withoutByte(e.builtin(n))
 	case *ast.SequenceNode:
 		all, err := e.values(n.Nodes)
 		if err != nil {
@@ -70,6 +66,22 @@ func (e evaluator) values(nodes []ast.Node) (values []any, err error) {
 		}
 	}
 	return values, nil
+}
+
+// builtin calls a function. The function int leaves a stringByte unchanged, because it does not parse the digit.
+func (e evaluator) builtin(n *ast.BuiltinNode) (any, error) {
+	if n.Name == "int" && len(n.Arguments) == 1 {
+		value, err := e.lookUp(n.Arguments[0], false)
+		if _, isByte := value.(stringByte); isByte || err != nil {
+			return value, err
+		}
+		return call(n.Name, []any{value})
+	}
+	arguments, err := e.values(n.Arguments)
+	if err != nil {
+		return nil, err
+	}
+	return call(n.Name, arguments)
 }
 
 func (e evaluator) object(n *ast.MapNode) (any, error) {
@@ -98,6 +110,10 @@ func (e evaluator) lookUp(node ast.Node, mayBeMissing bool) (any, error) {
 		return e.member(n, mayBeMissing)
 	case *ast.SliceNode:
 		return e.slice(n, mayBeMissing)
+	case *ast.ChainNode: // The path contains "?.".
+		return e.lookUp(n.Node, true)
+	case *ast.BuiltinNode:
+		return e.builtin(n)
 	case *ast.BinaryNode:
 		if n.Operator == "??" {
 			if value, err := e.lookUp(n.Left, true); value != nil || err != nil {
@@ -120,6 +136,7 @@ func (e evaluator) member(n *ast.MemberNode, mayBeMissing bool) (any, error) {
 	}
 	fields, isObject := from.(map[string]any)
 	list, isList := from.([]any)
+	text, isText := from.(string)
 	name, isName := key.(string)
 	index, isIndex := asIndex(key)
 	switch {
@@ -133,6 +150,15 @@ func (e evaluator) member(n *ast.MemberNode, mayBeMissing bool) (any, error) {
 		}
 		if index >= 0 && index < len(list) {
 			return list[index], nil
+		}
+	case isText && isIndex && isEncodedList(text):
+		return nil, fmt.Errorf("%.80s is the string %s, not a list: decode it with fromJSON", n.Node, describe(text))
+	case isText && isIndex:
+		if index < 0 {
+			index += len(text)
+		}
+		if index >= 0 && index < len(text) {
+			return stringByte(text[index]), nil
 		}
 	default:
 		return nil, fmt.Errorf("%.80s is %s, which has no field %s", n.Node, describe(from), describe(key))
@@ -213,7 +239,7 @@ func isEmptyString(n ast.Node) bool {
 func (e evaluator) binary(n *ast.BinaryNode) (any, error) {
 	switch n.Operator {
 	case "??":
-		return e.lookUp(n, false)
+		return withoutByte(e.lookUp(n, false))
 	case "&&", "and", "||", "or":
 		decisive := n.Operator == "||" || n.Operator == "or"
 		if isTrue, err := e.truth(n.Left); isTrue == decisive || err != nil {
@@ -221,11 +247,7 @@ func (e evaluator) binary(n *ast.BinaryNode) (any, error) {
 		}
 		return e.truth(n.Right)
 	}
-	left, err := e.lookUp(n.Left, isNil(n.Right))
-	if err != nil {
-		return nil, err
-	}
-	right, err := e.lookUp(n.Right, isNil(n.Left))
+	left, right, err := e.operands(n)
 	if err != nil {
 		return nil, err
 	}
@@ -240,6 +262,21 @@ func (e evaluator) binary(n *ast.BinaryNode) (any, error) {
 		return matchText(n.Operator, left, right)
 	}
 	return calculate(n.Operator, left, right)
+}
+
+// operands returns the values on both sides of an operator.
+func (e evaluator) operands(n *ast.BinaryNode) (left, right any, _ error) {
+	a, err := e.lookUp(n.Left, isNil(n.Right))
+	if err != nil {
+		return nil, nil, err
+	}
+	b, err := e.lookUp(n.Right, isNil(n.Left))
+	if err != nil {
+		return nil, nil, err
+	}
+	left, errLeft := resolveByte(n.Operator, a, b)
+	right, errRight := resolveByte(n.Operator, b, a)
+	return left, right, cmp.Or(errLeft, errRight)
 }
 
 // isNil reports whether an operand is the word nil, or a list with that word.
