@@ -117,6 +117,7 @@ func (d dependencyReader) writeArray(ctx context.Context, a task.After, id task.
 }
 
 // warnAboutInputs adds a warning to the record if a result in $MW_AFTER may be incomplete, or if masking has changed it.
+// It also reports a field of the element's item that the command names but has not received.
 func (a *attempt) warnAboutInputs(r *task.Attempt) {
 	if a.partialInput != "" {
 		text := fmt.Sprintf("received the result of %s, which did not succeed, so that result may be incomplete", a.partialInput)
@@ -124,6 +125,9 @@ func (a *attempt) warnAboutInputs(r *task.Attempt) {
 	}
 	if a.maskedInput != "" {
 		r.Warning = strings.TrimPrefix(r.Warning+"; "+attempts.MaskedInputWarning(a.maskedInput), "; ")
+	}
+	if a.literalField != "" {
+		r.Warning = strings.TrimPrefix(r.Warning+"; "+a.literalField, "; ")
 	}
 }
 

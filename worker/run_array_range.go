@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/record/uncharged"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -156,6 +157,7 @@ func (w *Worker) runElement(next turns.Element, u *attempt, values *turns.Values
 				return back, cmp.Or(neverRanIf(next.Context), err)
 			}
 			if err == nil {
+				a.literalField = workflow.LiteralFieldWarning(a.spec, value)
 				a.spec, err = fillElement(fillSlot(a.spec, u.unit.slot), next.Position, value)
 			}
 		} else if !errors.Is(err, turns.ErrNoValue) { // the element was aborted

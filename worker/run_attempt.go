@@ -82,6 +82,7 @@ type attempt struct {
 	maskedInput  task.ID // a dependency whose result in afterDir was changed by masking
 	partialInput task.ID // an unsuccessful task or element that has a result in afterDir
 	omission     string  // the warning about a result that is missing from afterDir
+	literalField string  // the warning about a {name} that an element's item does not replace
 
 	counterparts *counterparts // set for an array with a task.EachElement dependency
 

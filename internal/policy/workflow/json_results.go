@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -17,7 +16,7 @@ import (
 func ItemsFor(spec task.Spec, result []byte) ([]json.RawMessage, error) {
 	items, err := Items(result)
 	if err == nil && spec.Handler == "" && !isList(trimResult(result)) {
-		items, err = parseLines(spec, items)
+		items = parseLines(spec, items)
 	}
 	if err != nil {
 		return nil, err
@@ -26,14 +25,12 @@ func ItemsFor(spec task.Spec, result []byte) ([]json.RawMessage, error) {
 }
 
 // parseLines replaces the lines that are JSON objects with those objects, if the command reads their fields.
-func parseLines(spec task.Spec, lines []json.RawMessage) ([]json.RawMessage, error) {
+// A command that uses {} receives text, and its words in braces stay literal: see [LiteralFieldWarning].
+func parseLines(spec task.Spec, lines []json.RawMessage) []json.RawMessage {
 	command := append([]string{spec.Shell}, spec.Argv...)
 	readsVariables := slices.ContainsFunc(append(command, string(spec.Stdin)), func(text string) bool { return strings.Contains(text, "MW_FIELD_") })
-	if ItemFields(spec)[0] == "" && !readsVariables {
-		return lines, nil
-	}
-	if !readsVariables && usesWholeItem(spec) {
-		return lines, checkWholeLines(spec, lines)
+	if !readsVariables && (ItemFields(spec)[0] == "" || usesWholeItem(spec)) {
+		return lines
 	}
 	items := slices.Clone(lines)
 	for i, line := range lines {
@@ -41,26 +38,27 @@ func parseLines(spec task.Spec, lines []json.RawMessage) ([]json.RawMessage, err
 			items[i] = object
 		}
 	}
-	return items, nil
+	return items
 }
 
-var singleQuoted = lazyregexp.New(`'[^']*'`)
-
-// checkWholeLines returns an error if a command that receives lines as text also names one of their fields.
-// Single quotes, and arguments of several words, may hold another program's code, in which {name} has its own meaning.
-func checkWholeLines(spec task.Spec, lines []json.RawMessage) error {
-	fields := ItemFields(task.Spec{
-		Shell: singleQuoted().ReplaceAllString(spec.Shell, ""),
-		Argv:  slices.DeleteFunc(slices.Clone(spec.Argv), func(arg string) bool { return len(strings.Fields(arg)) > 1 }),
-	})
-	for i, line := range lines {
-		names, _, _ := array.Columns(objectIn(line)) // other lines have no fields
-		if k := slices.IndexFunc(fields, func(field string) bool { return slices.Contains(names, field) }); k >= 0 {
-			return fmt.Errorf(`the command uses item %d both as text, with {} or $1, and as an object, with {%s}; `+
-				`read the text from "$MW_ITEM", or write { %[2]s } if that is not a placeholder`, i+FirstElement, fields[k])
+// LiteralFieldWarning returns a warning if a fan-out's command receives a JSON object as text and has {name} for one
+// of its fields, or else "". That is no error, because the braces may be code for another program, such as jq.
+func LiteralFieldWarning(spec task.Spec, item json.RawMessage) string {
+	if spec.Handler != "" || spec.Source(task.EachItem) == "" || !bytes.HasPrefix(item, []byte(`"`)) {
+		return ""
+	}
+	object := objectIn(item)
+	if object == nil {
+		return ""
+	}
+	names, _, _ := array.Columns(object) // an invalid object has no fields
+	for _, field := range ItemFields(spec) {
+		if field != "" && slices.Contains(names, field) {
+			return fmt.Sprintf(`{%.60s} stays literal, because the command receives its item as text; `+
+				`for the field, replace {} or $1 with "$MW_ITEM"; for literal braces, write { %.60[1]s }`, field)
 		}
 	}
-	return nil
+	return ""
 }
 
 // objectIn returns the JSON object that is the text of a line, or nil.

@@ -182,7 +182,7 @@ func TestJSONLinesAreObjectsOnlyIfFieldsAreRead(t *testing.T) {
 		{"echo {} | awk '{print}'", lines, texts},
 		{"echo {} | jq -c '{t}'", lines, texts},
 		{`python3 -c 't = 1; print(f"{t}")' {}`, lines, texts},
-		{"echo {} > {t}.csv", lines, "both as text"},
+		{"echo {} > {t}.csv", lines, texts},
 		{"echo $MW_ITEM > {typo}.csv", lines, "item 1 has no such field"},
 		{"echo $MW_ITEM > {t}.csv", lines + `{"t":`, "item 3 is not a JSON object"},
 		{"echo $MW_ITEM > {t}.csv", "a", "item 1 is not a JSON object"},
@@ -195,6 +195,35 @@ func TestJSONLinesAreObjectsOnlyIfFieldsAreRead(t *testing.T) {
 		}
 		if err == nil && strings.Join(got, " ") != c.want || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s with %q: got %s and %v, want %s", c.command, c.result, got, err, c.want)
+		}
+	}
+}
+
+func TestLiteralFieldWarning(t *testing.T) {
+	const line = `"{\"t\":1}"`
+	for _, c := range []struct {
+		command, item string
+		warns         bool
+	}{
+		{"echo {} > {t}.csv", line, true},
+		{"echo {} | jq '{t}'", line, true},
+		{"echo {} {other} {t/}", `" {\"t\":1}"`, true},
+		{"echo {} | jq '{ t }'", line, false},
+		{"echo {} | awk '{print}'", line, false},
+		{"echo {} ${t}", line, false},
+		{"echo {}", `"{\"\":1}"`, false},
+		{"echo {} {t}", `"{t}"`, false},
+		{"echo {} {t}", `{"t":1}`, false},
+	} {
+		for _, spec := range []task.Spec{{Shell: c.command}, {Argv: strings.Fields(c.command)}} {
+			if got := LiteralFieldWarning(spec, json.RawMessage(c.item)); got != "" {
+				t.Errorf("%s with %s: got %q for an array that is not a fan-out", c.command, c.item, got)
+			}
+			spec.After = []task.After{{Task: task.Seq(0).TaskID(), Each: task.EachItem}}
+			got := LiteralFieldWarning(spec, json.RawMessage(c.item))
+			if (got != "") != c.warns || c.warns && !strings.HasPrefix(got, "{t} stays literal") {
+				t.Errorf("%s with %s: got %q, want a warning: %v", c.command, c.item, got, c.warns)
+			}
 		}
 	}
 }
