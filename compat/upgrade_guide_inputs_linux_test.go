@@ -13,16 +13,15 @@ func TestInteropUpgradeGuideAbsoluteInputs(t *testing.T) {
 	guideRow(t, "receives absolute paths")
 	requireInterop(t)
 	t.Parallel()
-	submitters, workers := t.TempDir(), t.TempDir()
-	input := filepath.Join(submitters, "data")
+	dir := t.TempDir()
+	input := filepath.Join(dir, "data")
 	check(t, os.WriteFile(input, []byte("uploaded\n"), 0o644))
-	check(t, os.WriteFile(filepath.Join(workers, "data"), []byte("old\n"), 0o644))
-	// In the worker's mount namespace, the input's path leads to another file.
+	// In the worker's mount namespace, the input's path leads to a file on another disk.
 	onAnotherHost := func(name string) []string {
 		if name != "worker" {
 			return nil
 		}
-		return []string{"unshare", "--mount", "sh", "-c", `mount --bind "$1" "$2" && shift 2 && exec "$@"`, "sh", workers, submitters}
+		return []string{"unshare", "--mount", "sh", "-c", `mount -t tmpfs disk "$0" && echo old > "$0/data" && exec "$@"`, dir}
 	}
 	startSite := func(binary string) *mwtest.Cluster {
 		c := start(t, mwtest.Config{Binary: binary, Via: onAnotherHost})

@@ -43,6 +43,9 @@ func TestInteropUpgradeGuideOrderOfText(t *testing.T) {
 	old.expect(whole, succeeds)
 	upgraded.expect(whole, fails)
 	upgraded.expect(migrateIf(`int(split(steps.installed.result, ".")[1]) < 10`), succeeds, "migrated")
+	upgraded.expect(`
+  count: 'true'
+  load: {after: count, if: steps.count.result != "" && steps.count.result > "0", run: echo loaded >> $WORK/did}`, succeeds)
 }
 
 func TestInteropUpgradeGuideObjectsByPosition(t *testing.T) {
@@ -92,6 +95,34 @@ func TestInteropUpgradeGuideDataOfACleanup(t *testing.T) {
 	old.expect(unnamed, fails)
 	upgraded.expect(unnamed, succeeds, "cluster")
 	upgraded.expect(cleanUpWith(`after-any: users, run: cat state run.log >> $WORK/did`), succeeds, "cluster", "users")
+}
+
+func TestInteropUpgradeGuideArgumentOfAnArrayScript(t *testing.T) {
+	guideRow(t, "with `array` reads `$1`")
+	old, upgraded := startWorkflowSites(t)
+	process := func(argument string) string {
+		return `
+  process:
+    array: 1-2
+    script: echo "part` + argument + `" >> $WORK/did`
+	}
+	old.expect(process("$1"), succeeds, "part", "part")
+	upgraded.expect(process("$1"), succeeds, "part1", "part2")
+	upgraded.expect(process("${1:-}"), succeeds, "part", "part")
+}
+
+func TestInteropUpgradeGuideSecretOfACleanup(t *testing.T) {
+	guideRow(t, "reads a secret of the workflow")
+	old, upgraded := startWorkflowSites(t)
+	cleanUpWith := func(fields string) string {
+		return `
+  load: 'true'
+  clean: {finally: true, ` + fields + `run: echo cleaned >> $WORK/did}
+secret: {PASSWORD: missing}`
+	}
+	old.expect(cleanUpWith(""), fails)
+	upgraded.expect(cleanUpWith(""), fails, "cleaned")
+	upgraded.expect(cleanUpWith("secret: {PASSWORD: missing}, "), fails)
 }
 
 // These are the outcomes of a workflow.
