@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -120,6 +121,103 @@ func TestInteropUpgradeGuideOutbox(t *testing.T) {
 			app := tt.newApp(t, twoDatabaseProject)
 			app.startWorker()
 			app.expect(fmt.Sprintf(commitAndRollBack, tt.arguments), tt.want)
+		})
+	}
+}
+
+// alertingTasks has a task that starts an alert and then fails. The verb stands for the statement that starts it.
+const alertingTasks = `
+import asyncio, mwqueue as mw
+events, background = [], []
+
+async def alert():
+    while "next" not in events and background:
+        await asyncio.sleep(0)
+    events.append("alert")
+
+@mw.task
+async def fail():
+    %s
+    raise RuntimeError
+
+@mw.task
+async def next_task():
+    events.append("next")
+    await asyncio.gather(*background, return_exceptions=True)
+    return events
+`
+
+func TestInteropUpgradeGuideBackgroundTasks(t *testing.T) {
+	guideRow(t, "leaves asyncio tasks")
+	requireInterop(t)
+	t.Parallel()
+	const inBackground = "background.append(asyncio.create_task(alert()))"
+	for _, tt := range []struct {
+		name            string
+		newApp          func(*testing.T, map[string]string) pythonApp
+		statement, want string
+	}{
+		{"1.2.0 continues during the next task", releasedPythonApp, inBackground, "next alert"},
+		{"the failure cancels the alert", currentPythonApp, inBackground, "next"},
+		{"an awaited alert is sent", currentPythonApp, "await alert()", "alert next"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			app := tt.newApp(t, map[string]string{"jobs.py": fmt.Sprintf(alertingTasks, tt.statement)})
+			app.startWorker()
+			app.expect(`import jobs; jobs.fail.submit().exception(60); print(*jobs.next_task.submit().result(60))`, tt.want)
+		})
+	}
+}
+
+// testedProject is a Django project whose task returns the name of the database that it has queried.
+var testedProject = map[string]string{
+	"settings.py": `DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "real.db", "TEST": {"NAME": "test.db"}}}`,
+	"jobs.py": `
+import mwqueue as mw
+from django.db import connection
+
+@mw.task
+def database():
+    return connection.cursor().execute("PRAGMA database_list").fetchone()[2].rpartition("/")[2]
+`,
+}
+
+// testWithWorker runs a Django test that starts a worker, and prints its task's outcome. The verb stands for the base class.
+const testWithWorker = `
+import os, django, django.test, mwqueue as mw, mwqueue.testing
+from django.core.management import call_command
+from jobs import database
+
+os.environ["DJANGO_SETTINGS_MODULE"] = "settings"
+django.setup()
+
+class Test(django.test.%s):
+    def test_task(self):
+        with mwqueue.testing.Worker(["--django", "jobs"], {}):
+            task = database.submit()
+            print("failed" if task.exception(60) else task.result())
+
+call_command("test", "__main__", verbosity=0)
+`
+
+func TestInteropUpgradeGuideDatabaseOfATest(t *testing.T) {
+	guideRow(t, "A Django test starts a worker")
+	requireInterop(t)
+	t.Parallel()
+	for _, tt := range []struct {
+		name       string
+		newApp     func(*testing.T, map[string]string) pythonApp
+		base, want string
+	}{
+		{"1.2.0 uses the real database", releasedPythonApp, "TestCase", "real.db"},
+		{"a transaction cannot be shared", currentPythonApp, "TestCase", "failed"},
+		{"a test without a transaction shares its database", currentPythonApp, "TransactionTestCase", "test.db"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			out := must(tt.newApp(t, testedProject).run(fmt.Sprintf(testWithWorker, tt.base)))(t)
+			if !slices.Contains(strings.Split(out, "\n"), tt.want) {
+				t.Errorf("the test printed %q, want the line %q", out, tt.want)
+			}
 		})
 	}
 }

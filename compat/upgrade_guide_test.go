@@ -2,6 +2,8 @@ package compat_test
 
 import (
 	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -35,4 +37,19 @@ func guideRow(t *testing.T, phrase string) string {
 		t.Fatalf("%d rows of the upgrade guide contain %q, want 1", len(uses), phrase)
 	}
 	return uses[0]
+}
+
+func TestEveryChangeInTheUpgradeGuideHasATest(t *testing.T) {
+	call := regexp.MustCompile(`(?m)^\tguideRow\(t, "(.+)"\)$`)
+	tested := make(map[string]bool)
+	for _, name := range must(filepath.Glob("upgrade_guide_*_test.go"))(t) {
+		for _, match := range call.FindAllStringSubmatch(string(must(os.ReadFile(name))(t)), -1) {
+			tested[guideRow(t, match[1])] = true
+		}
+	}
+	for _, use := range guideUses(t) {
+		if !tested[use] {
+			t.Errorf("no test shows the release's wrong result for %q", use)
+		}
+	}
 }
