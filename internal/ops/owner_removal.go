@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/caller"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/internal/sys/ctxtime"
 	"github.com/mwqueue/mw/submit"
@@ -61,7 +64,28 @@ func (d Direct) revokeTokensOf(ctx context.Context, owner string, r *OwnerRemova
 	if err != nil {
 		return err
 	}
-	return store.RecordRemoval(ctx, owner)
+	inUse, err := d.tokensInUse(ctx, owner)
+	if err != nil {
+		return err
+	}
+	return store.RecordRemoval(ctx, owner, inUse...)
+}
+
+// tokensInUse returns the tokens that the seals of an owner's unfinished tasks name. These tasks can create hooks and
+// steps after the removal, which only their token ties to the removed owner.
+func (d Direct) tokensInUse(ctx context.Context, owner string) ([]seal.TokenID, error) {
+	tokens := make(map[seal.TokenID]bool)
+	for t, err := range d.client.All(ctx, submit.Query{Owner: owner, States: unfinishedStates, NoControl: true, Workflows: true, Brief: true}) {
+		if err != nil {
+			return nil, err
+		}
+		for _, spec := range []*task.Spec{&t.Spec, t.Spec.OnSuccess, t.Spec.OnFailure} {
+			if spec != nil {
+				tokens[seal.TokenOf(spec.Seal)] = true
+			}
+		}
+	}
+	return slices.Collect(maps.Keys(tokens)), nil
 }
 
 func (d Direct) deleteSchedulesOf(ctx context.Context, owner string, r *OwnerRemoval) (err error) {

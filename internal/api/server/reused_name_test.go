@@ -27,6 +27,17 @@ func (f *fixture) reuseName(name string) {
 	f.tokens[name] = must(f.server.tokens.CreateToken(ctx, auth.Token{Name: name, Role: auth.User}))
 }
 
+// revokeWithoutRecord revokes a token and leaves no revocation record, as mw 1.2.0 does.
+func (f *fixture) revokeWithoutRecord(name string) {
+	ctx := f.t.Context()
+	must(0, f.server.tokens.RevokeToken(ctx, name))
+	s := must(f.server.tokens.Sessions.Session(ctx))
+	revocations, _, err := s.Children(ctx, auth.RevokedPath)
+	for _, id := range must(revocations, err) {
+		must(0, s.Delete(ctx, auth.RevokedPath+"/"+id, coordinator.AnyVersion))
+	}
+}
+
 func TestReusedNameInheritsNoTasks(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
@@ -147,7 +158,6 @@ func TestDirectRetryStaysWithRemovedOwner(t *testing.T) {
 		f.expect(200, part, "admin", "GET /v1/tasks/"+id.Short()+"?wait=1m", "")
 	}
 	direct := open(f.queue.Coordinator())
-	s := must(direct.Session(ctx))
 
 	const withSecret, removed = `{"handler":"fail","run":"it ran","secret":{"DB":"DB"}}`, "owner bob was removed"
 	f.expect(204, "", "bob", "PUT /v1/secrets/DB", `{"value":"old password"}`)
@@ -159,11 +169,7 @@ func TestDirectRetryStaysWithRemovedOwner(t *testing.T) {
 	})).ID
 	expect(workflow, `"state":"failed"`)
 
-	must(0, f.server.tokens.RevokeToken(ctx, "bob"))
-	revocations, _, err := s.Children(ctx, auth.RevokedPath)
-	for _, id := range must(revocations, err) { // as if they had been pruned
-		must(0, s.Delete(ctx, auth.RevokedPath+"/"+id, coordinator.AnyVersion))
-	}
+	f.revokeWithoutRecord("bob")
 	must(0, f.server.tokens.RecordRemoval(ctx, "bob"))
 	f.tokens["bob"] = must(f.server.tokens.CreateToken(ctx, auth.Token{Name: "bob", Role: auth.User}))
 	f.expect(204, "", "bob", "PUT /v1/secrets/DB", `{"value":"new password"}`)
@@ -209,4 +215,34 @@ func TestDirectRetryStaysWithRemovedOwner(t *testing.T) {
 	for _, id := range []task.ID{own, last} { // Their seals need no change.
 		must(retry(keyless, id, false))
 	}
+}
+
+// A hook is newer than the removal record, so the record must list the token even if it has no revocation record.
+func TestLateHookStaysWithRemovedOwner(t *testing.T) {
+	t.Parallel()
+	f, ctx := newFixture(t), t.Context()
+	w := f.register(`{"name":"r","handlers":["remote"],"ttl":"1h"}`)
+	f.expect(204, "", "bob", "PUT /v1/secrets/DB", `{"value":"old password"}`)
+	must(f.client("bob").Submit(ctx, task.Spec{
+		Handler:   "remote",
+		OnSuccess: &task.Spec{Shell: `echo "$DB" | grep -q new`, Secrets: map[string]string{"DB": "DB"}},
+	}))
+	running := w.next()
+
+	f.revokeWithoutRecord("bob")
+	must(f.client("admin").RemoveOwner(ctx, "bob"))
+	f.tokens["bob"] = must(f.server.tokens.CreateToken(ctx, auth.Token{Name: "bob", Role: auth.User}))
+	f.expect(204, "", "bob", "PUT /v1/secrets/DB", `{"value":"new password"}`)
+
+	w.report(running, `"outcome":"done"`)
+	var hook task.ID
+	f.await("the hook", func() bool {
+		hook = must(f.client("admin").Describe(ctx, running.Task, ops.Lookups{})).Hook
+		return hook != ""
+	})
+	f.expect(200, "owner bob was removed", "admin", "GET /v1/tasks/"+hook.Short()+"?wait=1m", "")
+	f.expect(403, "removed owner", "bob", "POST /v1/tasks/"+hook.Short()+"/cancel-requests", "")
+
+	own := f.run("bob", `{"handler":"echo","secret":{"DB":"DB"}}`)
+	f.expect(200, `"state":"done"`, "bob", "GET /v1/tasks/"+own.Short(), "")
 }

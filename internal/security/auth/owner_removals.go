@@ -29,7 +29,9 @@ func readAllRemovals(ctx context.Context, s *coordinator.Session, records []reco
 
 // RecordRemoval records that an owner, whose tokens must have been revoked, is removed. It also deletes the owner's
 // revocation records, so that no later token revives the owner's tasks. It is safe to repeat.
-func (st Store) RecordRemoval(ctx context.Context, owner string) error {
+//
+// The record also lists the tokens in inUse, which may have no revocation record.
+func (st Store) RecordRemoval(ctx context.Context, owner string, inUse ...seal.TokenID) error {
 	s, err := st.Sessions.Session(ctx)
 	if err != nil {
 		return err
@@ -40,6 +42,11 @@ func (st Store) RecordRemoval(ctx context.Context, owner string) error {
 	}
 	revoked = slices.DeleteFunc(revoked, func(r storedRevocation) bool { return r.Owner != owner })
 	var ids []string
+	for _, id := range inUse {
+		if id != (seal.TokenID{}) { // The next owner's tasks can lack a token too.
+			ids = append(ids, id.String())
+		}
+	}
 	for _, r := range revoked {
 		ids = append(append(ids, r.ID), r.Inherits...)
 	}
