@@ -74,10 +74,7 @@ type removalCache map[string]formerowner.History
 func (c *Client) keepRemovedOwner(ctx context.Context, copied task.Spec, cache removalCache) (_ task.Spec, isRemoved bool, err error) {
 	removals, isCached := cache[copied.Owner]
 	if !isCached && task.CheckOwner(copied.Owner) == nil {
-		removals, err = fetch(ctx, c, "check the owner", func(s *coordinator.Session) (formerowner.History, error) {
-			return formerowner.Read(ctx, s, copied.Owner, nil)
-		})
-		if err != nil {
+		if removals, err = c.removalsOf(ctx, copied.Owner); err != nil {
 			return copied, false, err
 		}
 		cache[copied.Owner] = removals
@@ -99,6 +96,35 @@ func (c *Client) keepRemovedOwner(ctx context.Context, copied task.Spec, cache r
 		err = fmt.Errorf(format, original, ErrNotAgain, copied.Owner)
 	}
 	return key.Transfer(copied, token), true, err
+}
+
+// keepWorkflowOwner is like [Client.keepRemovedOwner] for a workflow whose steps the client creates. Such a workflow has
+// no valid seal to transfer, so the new run of a removed owner's workflow gets a seal that only names the token.
+func (c *Client) keepWorkflowOwner(ctx context.Context, spec task.Spec) (task.Spec, error) {
+	if spec.RetryOf == "" || task.CheckOwner(spec.Owner) != nil {
+		return spec, nil
+	}
+	removals, err := c.removalsOf(ctx, spec.Owner)
+	if err != nil || len(removals) == 0 {
+		return spec, err
+	}
+	runs, err := c.Specs(ctx, []task.ID{spec.RetryOf})
+	if err != nil {
+		return spec, err
+	}
+	if len(runs) == 0 {
+		return spec, unknownOwnerError(spec.RetryOf, spec.Owner)
+	}
+	if token, isRemoved := removals.TokenForCopy(runs[0].Submitted, seal.TokenOf(anySeal(runs[0].Spec))); isRemoved {
+		spec.Seal = seal.Unsigned(token)
+	}
+	return spec, nil
+}
+
+func (c *Client) removalsOf(ctx context.Context, owner string) (formerowner.History, error) {
+	return fetch(ctx, c, "check the owner", func(s *coordinator.Session) (formerowner.History, error) {
+		return formerowner.Read(ctx, s, owner, nil)
+	})
 }
 
 // originalSubmitTime returns when an earlier run of a retry was submitted with the given token. A token has only one
@@ -126,8 +152,13 @@ func (c *Client) originalSubmitTime(ctx context.Context, retry task.Spec, token 
 	if i := slices.IndexFunc(runs, hasToken); i >= 0 {
 		return runs[i].Submitted, nil
 	}
+	return time.Time{}, unknownOwnerError(cmp.Or(retry.RetryOf, root), retry.Owner)
+}
+
+// unknownOwnerError refuses the retry of a deleted task whose owner's name has a removal record.
+func unknownOwnerError(original task.ID, owner string) error {
 	const format = "%s %w: it is no longer stored, and may belong to a removed owner named %s; submit a new task"
-	return time.Time{}, fmt.Errorf(format, cmp.Or(retry.RetryOf, root), ErrNotAgain, retry.Owner)
+	return fmt.Errorf(format, original, ErrNotAgain, owner)
 }
 
 // anySeal returns the seal of a task, or else of one of its hooks. If a client creates the steps of a workflow, the

@@ -55,6 +55,9 @@ func (c *Client) submitWorkflow(ctx context.Context, spec task.Spec, reused []ta
 	if err == nil {
 		stored, err = c.sealHooks(ctx, stored)
 	}
+	if err == nil {
+		stored, err = c.keepWorkflowOwner(ctx, stored)
+	}
 	if err != nil {
 		return nil, nil, err
 	}

@@ -246,3 +246,49 @@ func TestLateHookStaysWithRemovedOwner(t *testing.T) {
 	own := f.run("bob", `{"handler":"echo","secret":{"DB":"DB"}}`)
 	f.expect(200, `"state":"done"`, "bob", "GET /v1/tasks/"+own.Short(), "")
 }
+
+// A resumed workflow is newer than the removal record, and only its steps and hooks are sealed.
+func TestResumedWorkflowStaysWithRemovedOwner(t *testing.T) {
+	t.Parallel()
+	for name, isListed := range map[string]bool{"listed token": true, "unlisted token": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f, ctx := newFixture(t), t.Context()
+			path := func(id task.ID) string { return "/v1/tasks/" + id.Short() }
+			run := func(hook *task.Spec) task.ID {
+				plan := []task.Step{{Name: "a", Spec: task.Spec{Handler: "fail"}}}
+				spec := task.Spec{Workflow: &task.Workflow{Plan: plan, Params: map[string]string{"P": "private"}}, OnSuccess: hook}
+				id := must(f.client("bob").SubmitWorkflow(ctx, spec)).ID
+				f.expect(200, `"state":"failed"`, "bob", "GET "+path(id)+"?wait=1m", "")
+				return id
+			}
+			resume := func(id task.ID) task.ID {
+				f.expect(201, "", "admin", "POST "+path(id)+"/retry", "")
+				id = must(f.client("admin").Describe(ctx, id, ops.Lookups{Retry: true})).RetriedAs
+				f.expect(200, `"state":"failed"`, "admin", "GET "+path(id)+"?wait=1m", "")
+				return id
+			}
+			old := []task.ID{run(nil), run(&task.Spec{Shell: "true"})}
+
+			if isListed {
+				must(0, f.server.tokens.RevokeToken(ctx, "bob"))
+			} else {
+				f.revokeWithoutRecord("bob")
+			}
+			must(0, f.server.tokens.RecordRemoval(ctx, "bob"))
+			f.tokens["bob"] = must(f.server.tokens.CreateToken(ctx, auth.Token{Name: "bob", Role: auth.User}))
+
+			for _, id := range old {
+				for range 2 { // The second round resumes a resumed workflow.
+					id = resume(id)
+					if r := f.expect(200, "", "bob", "GET "+path(id), ""); strings.Contains(r.text, "private") {
+						t.Errorf("the new owner reads %s", r.text)
+					}
+					f.expect(403, "removed owner", "bob", "POST "+path(id)+"/cancel-requests", "")
+					f.expect(403, "removed owner", "bob", "POST "+path(id)+"/retry", "")
+				}
+			}
+			f.expect(200, "private", "bob", "GET "+path(resume(run(nil))), "")
+		})
+	}
+}

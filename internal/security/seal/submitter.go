@@ -28,6 +28,9 @@ func TokenOf(seal string) TokenID {
 	return token
 }
 
+// Unsigned returns a seal that only names a token. It never verifies, so it is for a task that runs nothing itself.
+func Unsigned(token TokenID) string { return ".." + joinValues(nil, token) }
+
 // splitValues decodes the third part of a seal.
 func splitValues(seal string) (sums []byte, token TokenID) {
 	_, _, values := split(seal)
