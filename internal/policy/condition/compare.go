@@ -55,10 +55,12 @@ func isOrdered(operator string, a, b any, asText bool) (bool, error) {
 		if order, ok = compareNumbers(x, y); !ok {
 			return false, nil
 		}
-	case isTextA && isTextB && (asText || isX == isY || isYearAndDate(textA, textB) || isYearAndDate(textB, textA)):
+	case isTextA && isTextB && (asText || isYearAndDate(textA, textB) || isYearAndDate(textB, textA)):
 		order = compareTexts(textA, textB)
-	case isTextA && isTextB && version().MatchString(textA) && version().MatchString(textB):
+	case areVersions(textA, textB) && (isX || isY || compareVersions(textA, textB) != 0):
 		return isOrderedVersion(operator, textA, textB)
+	case isTextA && isTextB && !isX && !isY:
+		order = compareTexts(textA, textB)
 	default:
 		return false, fmt.Errorf("cannot evaluate %s %s %s: compare two numbers, two dates or two words", describe(a), operator, describe(b))
 	}
@@ -78,9 +80,11 @@ func satisfies(operator string, order int) bool {
 	return order >= 0
 }
 
-// version matches digits and dots with an optional suffix. Without a dot, the suffix must start with a letter, which
+// version matches digits and dots with an optional "v" and suffix. Without a dot, the suffix must start with a letter, which
 // excludes dates such as 2027-01-05.
-var version = lazyregexp.New(`^\d+((\.\d+)+([-+]\S+)?|-[A-Za-z]\S*)?$`)
+var version = lazyregexp.New(`^v?\d+((\.\d+)+([-+]\S+)?|-[A-Za-z]\S*)?$`)
+
+func areVersions(a, b string) bool { return version().MatchString(a) && version().MatchString(b) }
 
 // isOrderedVersion compares two versions as text. It returns an error unless their numeric parts give the same answer.
 // If only a suffix distinguishes the versions, they have no known order: 1.2-rc1 precedes 1.2, but 1.2-1 follows it.
@@ -105,7 +109,7 @@ func versionParts(text string) []string {
 	if suffix := strings.IndexAny(text, "-+"); suffix >= 0 {
 		text = text[:suffix]
 	}
-	parts := strings.Split(text, ".")
+	parts := strings.Split(strings.TrimPrefix(text, "v"), ".")
 	for i, part := range parts {
 		parts[i] = strings.TrimLeft(part, "0")
 	}
