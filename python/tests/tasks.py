@@ -263,3 +263,10 @@ def save_user(user, dry_run=False):
 @mw.task
 def submit_next_run(key, successor):
     return submit_next_run.options(unique=key, successor=successor).submit(key, False).id
+
+
+@mw.task(retries=1, backoff="1ms")
+def raise_mixed_group():
+    if mw.current_job().attempt == 1:
+        raise ExceptionGroup("g", [mw.Permanent("1"), OSError("2")])
+    return mw.current_job().attempt

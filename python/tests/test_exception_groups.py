@@ -1,8 +1,10 @@
-"""The exceptions in a group, such as that of `asyncio.TaskGroup`, have the same effect as they have alone."""
+"""The exceptions in a group, such as that of `asyncio.TaskGroup`, decide about a retry if they agree."""
 
 import asyncio
 
 import pytest
+import tasks
+from support import PATIENCE
 
 import mwqueue as mw
 from mwqueue._base.exception_groups import deciding_error
@@ -35,6 +37,11 @@ async def selective(names):
     await fail_once(names)
 
 
+@mw.task(retries=1)
+async def unselective(names):
+    await fail_once(names)
+
+
 @mw.task(durable=True)
 async def in_step(names):
     await mw.astep("fail", mw.retrying(1, retry_on=ConnectionError)(fail_once), names)
@@ -52,6 +59,18 @@ def no_runs():
 def test_retries(mw_inline, task, names, count):
     error = task.submit(names.split()).exception()
     assert (len(runs), error is None) == (count, count == 2)
+
+
+@pytest.mark.parametrize(("names", "count"), [("permanent outage", 2), ("permanent permanent", 1)])
+def test_permanent_is_final_only_if_all_members_agree(mw_inline, names, count):
+    error = unselective.submit(names.split()).exception()
+    assert (len(runs), error is None) == (count, count == 2)
+
+
+def test_ignored_permanent_warns(cluster):
+    handle = tasks.raise_mixed_group.submit()
+    assert handle.result(PATIENCE) == 2
+    assert "mwqueue.Permanent has no effect" in handle.status().details["runs"][0]["warning"]
 
 
 def test_a_snooze_uses_no_retry(mw_inline):
@@ -72,13 +91,30 @@ def test_the_message_names_the_members(mw_inline):
 @pytest.mark.parametrize(
     ("names", "retry_on", "decider"),
     [
-        ("outage permanent", BaseException, "permanent"),
-        ("later bug", ConnectionError, "bug"),
-        ("outage retry later", BaseException, "later"),
+        ("permanent permanent", Exception, "permanent"),
+        ("retry later", Exception, "later"),
+        ("retry later", (), "later"),
+        ("snooze snooze", Exception, "snooze"),
+        ("outage outage", ConnectionError, "outage"),
+        ("later outage", ConnectionError, "outage"),
         ("snooze outage", ConnectionError, "outage"),
+        ("snooze retry", (), "retry"),
+        # In the other cases, the group is an ordinary exception, as in mwqueue 1.2.
+        ("outage permanent", BaseException, "group"),
+        ("outage permanent", Exception, "group"),
+        ("outage permanent", ExceptionGroup, "group"),
+        ("outage permanent", (ConnectionError, mw.Permanent), "group"),
+        ("bug permanent", ExceptionGroup, "group"),
+        ("retry permanent", Exception, "group"),
+        ("snooze permanent", Exception, "group"),
+        ("later bug", ConnectionError, "group"),
+        ("later bug", ExceptionGroup, "group"),
+        ("later outage", Exception, "group"),
+        ("later snooze", Exception, "group"),
+        ("snooze outage", Exception, "group"),
         ("bug", ExceptionGroup, "group"),
     ],
 )
-def test_precedence_in_nested_groups(names, retry_on, decider):
+def test_deciding_error_in_nested_groups(names, retry_on, decider):
     group = ExceptionGroup("outer", [ExceptionGroup("inner", [ERRORS[name]]) for name in names.split()])
     assert deciding_error(group, retry_on) is ERRORS.get(decider, group)

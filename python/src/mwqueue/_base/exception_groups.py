@@ -21,24 +21,30 @@ def members(error: BaseException) -> Iterator[BaseException]:
 def deciding_error(error: BaseException, retry_on: _Kinds) -> BaseException:
     """Return the exception that decides whether and when a failed call runs again.
 
-    For a group, the order of precedence is: `Permanent`, an exception that is not retried, `Retry`, an exception that
-    is retried, and `Snooze`. The longest delay wins. If `retry_on` matches a group, it covers the group's members.
+    A member decides for a group only if all members agree with it. Otherwise the group is an ordinary exception.
     """
     if not isinstance(error, BaseExceptionGroup) or isinstance(error, Permanent | Retry | Snooze):
         return error
+    found = list(members(error))
+    permanents = [each for each in found if isinstance(each, Permanent)]
+    retries = [each for each in found if isinstance(each, Retry)]
+    snoozes = [each for each in found if isinstance(each, Snooze)]
+    if permanents:
+        return permanents[0] if len(permanents) == len(found) else error
+    if len(snoozes) == len(found):
+        return max(snoozes, key=lambda each: each.after)
+    ordinary = [each for each in found if not isinstance(each, Retry | Snooze)]
+    if len(retries) < len(found) and isinstance(error, retry_on):
+        return error
+    if not all(isinstance(each, retry_on) for each in ordinary):
+        return error
+    # Every member alone would make the call run again.
+    return ordinary[0] if ordinary else max(retries, key=lambda each: each.after)
 
-    def candidate(member: BaseException) -> BaseException:
-        decider = deciding_error(member, retry_on)
-        is_covered = isinstance(error, retry_on) and not isinstance(decider, Permanent | Retry | Snooze)
-        return error if is_covered else decider
 
-    def precedence(each: BaseException) -> tuple[int, float]:
-        if isinstance(each, Permanent):
-            return 0, 0
-        if isinstance(each, Retry):
-            return 2, -each.after
-        if isinstance(each, Snooze):
-            return 4, -each.after
-        return (3 if isinstance(each, retry_on) else 1), 0
-
-    return min(map(candidate, error.exceptions), key=precedence)
+def overruled_kind(error: BaseException, decider: BaseException) -> str | None:
+    """Return the name of a `Permanent`, `Retry` or `Snooze` in a retried group that has no effect, if there is one."""
+    for kind in Permanent, Retry, Snooze:
+        if not isinstance(decider, kind) and any(isinstance(each, kind) for each in members(error)):
+            return kind.__name__
+    return None

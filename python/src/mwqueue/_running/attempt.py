@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from .._base.errors import Cancelled, Permanent, Retry, Snooze
-from .._base.exception_groups import deciding_error, members
+from .._base.exception_groups import deciding_error, members, overruled_kind
 from .._base.http import Document
 from .._base.options import format_duration
 from .._base.warnings import attempt_warnings
@@ -215,6 +215,12 @@ class Attempt:
             fields["retry_after"] = format_duration(decider.after)
         elif isinstance(decider, Permanent) or not isinstance(decider, self._handler.retry_on):
             fields["permanent"] = True
+        if not fields.get("permanent") and (kind := overruled_kind(error, decider)):
+            self._journal.warnings.add(
+                "exception group",
+                f"mwqueue.{kind} has no effect in a group with other kinds of exceptions; "
+                "catch the group, and raise one exception",
+            )
         return self._report(outcome="failed", error=self.output.sanitize(message), **fields)
 
     def _report(self, **fields: Any) -> Document:
