@@ -38,7 +38,7 @@ from ._context.parent import TimestampedRequest
 from ._context.registry import register
 from ._inline.mode import is_inline
 from ._replay.declared.children import IdentifiedRequest
-from ._replay.declared.journal import recording
+from ._replay.declared.journal import DeclaredJournal, recording
 from ._running.attempt import FailedFinally
 from ._values.outcome import describe_exception, task_error
 from ._worker.django_setup import setup_worker
@@ -110,8 +110,10 @@ class Backend(BaseTaskBackend):  # type: ignore[misc]
         else:
             if recording():
                 request = IdentifiedRequest(request, [request["run"]["args"], request["run"]["kwargs"]])
-            elif running_job.get():
-                request = TimestampedRequest(request, self._request(task, args, kwargs, None))
+            elif job := running_job.get():
+                # Programs for mwqueue 1.2 rely on a new task in every attempt, and none of them is declared durable.
+                is_reusable = isinstance(job._journal, DeclaredJournal)
+                request = TimestampedRequest(request, self._request(task, args, kwargs, None), is_reusable)
             result_id = self.client._submit(request, lambda *_: None).id
         result = _new_result(task, result_id, request["run"])
         task_enqueued.send(type(self), task_result=result)

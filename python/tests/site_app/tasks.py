@@ -71,9 +71,8 @@ async def countdown(n):
     return "zero"
 
 
-@mw.task(retries=1, backoff="1ms")
+@task(backend="retrying")
 def enqueue_children(log):
-    mw.step("first", lambda: None)  # The inline mode reuses only the children of a function with a journal.
     children = [pair.enqueue(1), pair.enqueue(1), pair.enqueue("x" * 2000), async_to_sync(double.aenqueue)(1)]
     with mw.without_reuse():
         children.append(pair.enqueue(1))
@@ -81,3 +80,18 @@ def enqueue_children(log):
         print(*(child.id for child in children), file=file)
     if mw.current_job().attempt == 1:
         raise mw.Snooze(0) if log.endswith("snooze") else OSError
+
+
+@mw.task(durable=True, retries=1, backoff="1ms")
+def enqueue_children_in_step(log):
+    mw.step("first", lambda: None)  # The inline mode reuses only the children of a function with a journal.
+    mw.step("enqueue", enqueue_children.func, log)
+
+
+@task(backend="retrying")
+def enqueue_without_repeating():
+    pair.enqueue(mw.current_job().attempt)
+    with mw.without_reuse():
+        pair.enqueue(0)
+    if mw.current_job().attempt == 1:
+        raise mw.Snooze(0)

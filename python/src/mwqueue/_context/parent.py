@@ -12,6 +12,7 @@ from contextvars import ContextVar
 from typing import Any, TypeVar
 
 from .._base.http import Document
+from .._base.warnings import log
 from .journal import Journal, running_step
 
 T = TypeVar("T")
@@ -80,11 +81,23 @@ class Parent:
 
 
 class TimestampedRequest(dict[str, Any]):
-    """A request that contains the time of its submit. `identity`, which lacks that time, identifies it as a child."""
+    """A request that contains the time of its submit. `identity`, which lacks that time, identifies it as a child.
 
-    def __init__(self, request: Document, identity: Document) -> None:
+    Without `is_reusable`, every attempt creates a new child, and the identity serves only to warn about that.
+    """
+
+    def __init__(self, request: Document, identity: Document, is_reusable: bool) -> None:
         super().__init__(request)
-        self.identity = identity
+        self.identity, self.is_reusable = identity, is_reusable
+
+    def warn_repeated(self) -> None:
+        """Warn that this request creates a task, although an earlier attempt has made the same request."""
+        log(
+            "repeated enqueue",
+            f"an earlier attempt has already enqueued {self['handler']} with these arguments, and this enqueue "
+            "creates another task; to reuse the first task, declare the parent durable; "
+            'to confirm the repetition, enqueue inside "with mwqueue.without_reuse():"',
+        )
 
 
 def with_child_priority(request: Document) -> Document:

@@ -58,9 +58,8 @@ class InlineBackend:
     def submit(self, requests: Sequence[Document]) -> list[Future[Document]]:
         futures: list[Future[Document]] = [Future() for _ in requests]
         for request, future in zip(requests, futures, strict=True):
-            identity = request.identity if isinstance(request, TimestampedRequest) else request
             try:
-                future.set_result(self._run_child(json.loads(encode(request)), identity))
+                future.set_result(self._run_child(request))
             except APIError as error:  # As on a cluster, it affects only one request.
                 future.set_exception(error)
         self.raise_pending()
@@ -236,12 +235,17 @@ class InlineBackend:
         self._tasks[ref["id"]], self._timeline.ends[ref["id"]] = ref, self._timeline.next_event()
         return ref
 
-    def _run_child(self, request: Document, identity: Document) -> Document:
+    def _run_child(self, given: Document) -> Document:
         """Run a task, unless a durable function has submitted it in an earlier attempt."""
+        request = json.loads(encode(given))
         if not (job := running_job.get()) or not reuses_children.get():
             return self._run_once(request)
-        key = job._journal.effect_key(encode(identity))
+        key = job._journal.effect_key(encode(given.identity if isinstance(given, TimestampedRequest) else given))
         earlier = self._children.get(key) if job._job.get("replay") else None
+        if isinstance(given, TimestampedRequest) and not given.is_reusable:
+            earlier = None
+            if key in self._children and given.keys().isdisjoint(("key", "unique")):
+                given.warn_repeated()
         is_woken = job._journal.progress().get("waiting") and not running_step.get()
         if not earlier or not (is_woken or earlier.get("outcome", {}).get("state") in (None, "done")):
             self._children[key] = self._run_once(request)

@@ -94,6 +94,10 @@ class _SlowCancel(Exception):
     """The task is still stopping or cleaning up. Only a stream can tell that apart from a frozen master."""
 
 
+def _random_key() -> str:
+    return "py-" + os.urandom(12).hex()
+
+
 class HTTPBackend:
     """The backend for a cluster."""
 
@@ -109,9 +113,9 @@ class HTTPBackend:
         if "key" in request or "unique" in request:
             return adopted
         if not parent or not reuses_children.get():
-            return {**adopted, "key": "py-" + os.urandom(12).hex()}
+            return {**adopted, "key": _random_key()}
         if isinstance(request, TimestampedRequest):
-            return {**adopted, "key": self._child_key(parent, parent.adopt(request.identity))[0]}
+            return {**adopted, "key": self._timestamped_key(parent, request)}
         key, exists = self._child_key(parent, adopted)
         if parent.is_retry and (old := without_envelopes(request)) != adopted:
             # An earlier attempt may have run with mwqueue 1.1.
@@ -119,6 +123,18 @@ class HTTPBackend:
             if old_exists:
                 return {**with_child_priority(old), "key": old_key}
         return {**adopted, "key": key}
+
+    def _timestamped_key(self, parent: Parent, request: TimestampedRequest) -> str:
+        """Return a child's key. Only the first child that is not reusable gets the key of its identity."""
+        key, _ = self._child_key(parent, parent.adopt(request.identity), look_up=request.is_reusable)
+        if request.is_reusable or parent.is_first_attempt:
+            return key
+        try:
+            self.look_up(key)
+        except NotFound:
+            return key
+        request.warn_repeated()
+        return _random_key()
 
     def _child_key(self, parent: Parent, request: Document, look_up: bool = True) -> tuple[str, bool]:
         """Return the key for a child, and whether an earlier attempt is known to have submitted that child."""
