@@ -20,7 +20,7 @@ import (
 )
 
 // ErrWouldSkip reports that a retry would be skipped immediately, because one of its dependencies ended in the wrong
-// state and has not been retried. It wraps [read.ErrNotAgain].
+// state and has not been retried. It wraps [read.ErrNotAgain], which is the error for a workflow in that situation.
 var ErrWouldSkip = fmt.Errorf("%w", read.ErrNotAgain)
 
 // A RetriedError reports that the failed elements of an array have already been retried.

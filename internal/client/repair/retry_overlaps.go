@@ -85,7 +85,7 @@ func (r *retrier) addStaleWorkflows(ctx context.Context, selected map[task.ID]wo
 			continue
 		}
 		_, plan, err := r.Workflow(ctx, id, rerun.Request{DryRun: true, From: r.from[id]})
-		isMoot := errors.Is(err, ErrSucceeded) || errors.Is(err, taskstore.ErrNoTask) || errors.Is(err, rerun.ErrNoStep) || errors.Is(err, ErrWouldSkip)
+		isMoot := errors.Is(err, ErrSucceeded) || errors.Is(err, taskstore.ErrNoTask) || errors.Is(err, rerun.ErrNoStep)
 		if err != nil && !isRefusal(err) && !isMoot {
 			return err
 		}

@@ -309,7 +309,7 @@ func (r *workflowRepair) renew(ctx context.Context, of task.ID, after []task.Aft
 	if slices.ContainsFunc(after, func(a task.After) bool { return a.If == task.IfFailed }) && of != r.old.ID {
 		return slices.Concat(after, elementWise), nil // the step handles a failure that has not happened, so it may be skipped
 	}
-	return nil, fmt.Errorf("%s %w: %s", of, ErrWouldSkip, unmet)
+	return nil, fmt.Errorf("%s %w: %s", of, read.ErrNotAgain, unmet) // ErrWouldSkip would change the API's stable code.
 }
 
 // copyElements stores the elements that must run again in a step that is an array.
@@ -344,7 +344,7 @@ func (c *Repairer) fullRun(ctx context.Context, id task.ID) (full *Array, ranges
 			break
 		}
 		if errors.Is(err, taskstore.ErrNoTask) {
-			err = fmt.Errorf("%s %w: %w", id, read.ErrNotAgain, read.ErrElementsGone)
+			err = fmt.Errorf("%s %w: %v", id, read.ErrNotAgain, read.ErrElementsGone) // Wrapping would change the API's stable code.
 		}
 		if err != nil {
 			return full, ranges, err

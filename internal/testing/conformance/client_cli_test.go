@@ -61,6 +61,9 @@ func runCLI(ctx context.Context, c *cell) reply {
 				break
 			}
 		}
+		if r.answer == "would_skip" && c.kind == workflow { // The CLI prints the same message for both codes.
+			r.answer = "not_retryable"
+		}
 	case c.op == opWait && len(words) >= 2 && (code == 0) == (words[1] == "done"):
 		r.answer = answer(words[1])
 	case c.op == opDescribe && code == 0:

@@ -71,7 +71,8 @@ var rules = map[operation][]rule{
 	opRequeue: signalRules(startsAgain),
 	opRetry: {
 		{nil, unfinished, refused("not_finished")},
-		{nil, in(skipped), refused("would_skip")}, // Its dependency is still failed.
+		{of(workflow), in(skipped), refused("not_retryable")}, // The code is stable, although it differs from a task's code.
+		{nil, in(skipped), refused("would_skip")},             // Its dependency is still failed.
 		{nil, finished, succeeds(returnsRerun)},
 	},
 	opResume: {
@@ -79,6 +80,7 @@ var rules = map[operation][]rule{
 		{nil, unfinished, refused("not_finished")},
 		{nil, in(done), refused("succeeded")},
 		{of(step), in(skipped), succeeds(returnsRerun)}, // Its dependency belongs to the same workflow.
+		{of(workflow), in(skipped), refused("not_retryable")},
 		{nil, in(skipped), refused("would_skip")},
 		{nil, broken, succeeds(returnsRerun)},
 	},
