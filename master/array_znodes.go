@@ -83,6 +83,9 @@ func (r reader) parts(ctx context.Context, id task.ID, names []string, after str
 	return parts, nil
 }
 
+// arrayWarningPath returns the path of the warning that concerns an array as a whole.
+func arrayWarningPath(id task.ID) string { return task.Path(id) + "/warning" }
+
 // progress reads an array's saved progress and results into f, and counts the znodes that the
 // client has yet to create.
 func (r reader) progress(ctx context.Context, id task.ID, spec task.Spec, names []string, f *arrays.Found) error {
@@ -117,6 +120,13 @@ func (r reader) progress(ctx context.Context, id task.ID, spec task.Spec, names 
 			return err
 		}
 		f.Counts = append([]byte{}, data...)
+	}
+	if has[arrayWarningPath(id)] {
+		data, _, err := r.s.Get(ctx, arrayWarningPath(id))
+		if err != nil {
+			return err
+		}
+		f.Warning = string(data)
 	}
 	f.ResultsLast = -1
 	for has[array.ResultsPath(id, f.ResultsLast+1)] {

@@ -3,15 +3,18 @@ package master
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/data/dependency"
 	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
@@ -27,37 +30,21 @@ import (
 func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, stored coordinator.Got) (board.JobResult, error) {
 	source := spec.Source(task.EachItem)
 	fail := func(why any) (board.JobResult, error) { return cannotFanOut(source, why), nil }
-	items, end, err := j.readItems(ctx, spec, source)
-	if err != nil || end.Status != "" {
-		return end, err
+	list, err := j.readItems(ctx, spec, source)
+	if err == nil && (list.end.Status == "" || list.isLost) {
+		list, err = j.itemsOfRetry(ctx, spec, list)
 	}
-	repeated, err := j.repeatedFanOut(ctx, spec)
-	if err != nil {
-		return board.JobResult{}, err
+	if err != nil || list.end.Status != "" {
+		return list.end, err
 	}
-	if repeated.ID != "" {
-		old, err := j.storedItems(ctx, repeated)
-		switch {
-		case err != nil:
-			return board.JobResult{}, err
-		case workflow.SameItems(old, items):
-			items = old // The runs are merged by element number.
-		case spec.StepOf == "" && len(items) == 0: // The next job ends the task.
-			spec.RetryFresh = true
-			data := jsonfields.KeepUnknown[task.Spec](stored.Bytes, spec.Encode())
-			if err = j.term.Write(ctx, coordinator.SetOp(task.Path(id), data, stored.Stat.Version)); isDefinite(err) {
-				return fail(err)
-			}
-			return board.JobResult{}, err
-		case spec.StepOf == "":
-			spec.RetryFresh = true
-		case old == nil:
-			const format = `the old list is not stored with %s, so the lists cannot be compared; use "mw resume --from %s %s"`
-			return fail(fmt.Sprintf(format, repeated.ID, spec.Step, spec.StepOf.Short()))
-		default: // The other steps of this run belong to the old list.
-			const format = `the list of items has changed since %s; use "mw resume --from %s %s" for the new list, or "mw retry %s.1-%d" for the old list`
-			return fail(fmt.Sprintf(format, repeated.ID, spec.Step, spec.StepOf.Short(), repeated.ID.Short(), repeated.Spec.Array.Count))
+	items := list.items
+	spec.RetryFresh = spec.RetryFresh || list.isFresh
+	if list.isFresh && len(items) == 0 { // The next job ends the task.
+		data := jsonfields.KeepUnknown[task.Spec](stored.Bytes, spec.Encode())
+		if err = j.term.Write(ctx, coordinator.SetOp(task.Path(id), data, stored.Stat.Version)); isDefinite(err) {
+			return fail(err)
 		}
+		return board.JobResult{}, err
 	}
 	if len(items) == 0 {
 		done := ending(task.StatusDone, "")
@@ -73,35 +60,55 @@ func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, store
 	if err != nil {
 		return board.JobResult{}, err
 	}
-	spec = key.SealFanOut(spec, workflow.WithArray(spec, &shape), values)
-	if err = j.storeArray(ctx, id, spec, values, stored); isDefinite(err) {
+	filled := workflow.WithArray(spec, &shape)
+	if list.oldSource != "" {
+		filled.After = slices.Clone(spec.After)
+		for i, a := range filled.After {
+			if a.Task == source {
+				filled.After[i].Task = list.oldSource
+			}
+		}
+	}
+	spec = key.SealFanOut(spec, filled, values)
+	if err = j.storeArray(ctx, id, spec, values, list.warning, stored); isDefinite(err) {
 		return fail(err)
 	}
 	return board.JobResult{}, err
 }
 
-// readItems returns the items in the result of a fan-out's source. If the result is unusable, it returns the
-// job result that ends the fan-out instead.
-func (j jobRunner) readItems(ctx context.Context, spec task.Spec, source task.ID) (items []json.RawMessage, end board.JobResult, _ error) {
+// An itemList holds the items that a fan-out runs, or the reason why it cannot run.
+type itemList struct {
+	items   []json.RawMessage
+	isFresh bool   // the elements must not be merged with the elements of earlier runs
+	warning string // for the array's attempt
+
+	// If oldSource is set, it replaces the source, whose lost result the elements could not receive.
+	oldSource task.ID
+
+	end    board.JobResult // if it has a status, it ends the fan-out
+	isLost bool            // the fan-out ends only because the source's result is not stored
+}
+
+// readItems returns the items in the result of a fan-out's source.
+func (j jobRunner) readItems(ctx context.Context, spec task.Spec, source task.ID) (itemList, error) {
 	o, err := j.retries.Outcome(ctx, j.s, source, lookup.Everything)
 	var f taskstore.Snapshot
 	if err == nil {
 		f, err = j.loadTask(ctx, o.Decider)
 	}
 	if err != nil && !errors.Is(err, lookup.ErrNoTask) {
-		return nil, end, err
+		return itemList{}, err
 	}
-	fail := func(why any) ([]json.RawMessage, board.JobResult, error) {
-		return nil, cannotFanOut(source, why), nil
-	}
+	fail := func(why any) (itemList, error) { return itemList{end: cannotFanOut(source, why)}, nil }
 	last := f.Last().Attempt
 	switch {
 	case f.Spec.Tolerates(f.Status):
-		return nil, skipping(source, "its dependency "+string(source)+" failed, so there are no items"), nil
+		return itemList{end: skipping(source, "its dependency "+string(source)+" failed, so there are no items")}, nil
 	case o.IsArray || len(last.Steps) > 0:
 		return fail("it is an array or a workflow, but the items must come from a single task")
 	case f.Status != task.StatusDone || last.Outcome == "" || last.ResultBytes > 0 && last.Artifacts.Result == "":
-		return fail("the result is no longer stored; run that task again")
+		end := cannotFanOut(source, "the result is no longer stored; run that task again")
+		return itemList{end: end, isLost: f.Status == "" || f.Status == task.StatusDone}, nil
 	case last.ResultMasked:
 		return fail(attempts.MaskedResultWarning + "; use a secret that does not occur in the items, and run that task again")
 	case last.ResultBytes > maxFanOutBytes:
@@ -109,32 +116,107 @@ func (j jobRunner) readItems(ctx context.Context, spec task.Spec, source task.ID
 	}
 	result, err := j.loadResult(ctx, last)
 	if dependency.IsPermanent(err) {
-		return fail(err)
+		return itemList{end: cannotFanOut(source, err), isLost: true}, nil
 	} else if err != nil {
-		return nil, end, err
+		return itemList{}, err
 	}
 	if needsList(spec, f.Spec) && isSingleValue(result) {
 		return fail("a fan-out needs a list, but the function returned a single value; return a list, such as list(result) for the keys of a dict")
 	}
-	items, err = workflow.ItemsFor(spec, result)
+	items, err := workflow.ItemsFor(spec, result)
 	if err != nil {
 		return fail(err)
 	}
-	return items, end, nil
+	return itemList{items: items}, nil
 }
 
 func cannotFanOut(source task.ID, why any) board.JobResult {
 	return ending(task.StatusFailed, "cannot fan out over the result of %s: %v", source, why)
 }
 
+// itemsOfRetry returns the items that a fan-out runs, given the list of its source. The lists differ only for a retry.
+func (j jobRunner) itemsOfRetry(ctx context.Context, spec task.Spec, list itemList) (itemList, error) {
+	repeated, err := j.repeatedFanOut(ctx, spec)
+	if err != nil || repeated.ID == "" {
+		return list, err
+	}
+	old, err := j.storedItems(ctx, repeated)
+	switch {
+	case err != nil:
+		return itemList{}, err
+	case list.isLost:
+		if ok, err := j.canReuseItems(ctx, spec, repeated.Spec, old); !ok {
+			return list, err
+		}
+		const format = "ran the items of %s, which may be outdated: the result of %s is not stored, so the lists were not compared"
+		warning := fmt.Sprintf(format, repeated.ID, spec.Source(task.EachItem))
+		return itemList{items: old, oldSource: repeated.Spec.Source(task.EachItem), warning: warning}, nil
+	case workflow.SameItems(old, list.items):
+		return itemList{items: old}, nil // The runs are merged by element number.
+	}
+	list.isFresh = true // The items differ, or the order of the old elements is unknown.
+	if spec.StepOf == "" {
+		return list, nil
+	}
+	if source := repeated.Spec.Source(task.EachItem); old == nil && source != "" {
+		original, err := j.readItems(ctx, spec, source)
+		if err != nil {
+			return itemList{}, err
+		}
+		old = original.items
+	}
+	// The other steps of this run belong to the old list.
+	switch shape := repeated.Spec.Array; {
+	case workflow.SameItems(old, list.items):
+	case old == nil && (shape == nil || shape.Count == len(list.items)):
+		const format = "ran the items of %s, which other steps may not match: the old list of %s is not stored, so the lists were not compared"
+		list.warning = fmt.Sprintf(format, spec.Source(task.EachItem), repeated.ID)
+	default:
+		why := fmt.Sprintf(`the list of items has changed since %s; use "mw resume --from %s %s" for the new list`, repeated.ID, spec.Step, spec.StepOf.Short())
+		if shape != nil && (repeated.Place == taskstore.Live || repeated.ElementsKept) {
+			why += fmt.Sprintf(`, or "mw retry %s.1-%d" for the old list`, repeated.ID.Short(), shape.Count)
+		}
+		return itemList{end: cannotFanOut(spec.Source(task.EachItem), why)}, nil
+	}
+	return list, nil
+}
+
+// canReuseItems reports whether a fan-out can run the stored items of an old array in place of its source's result.
+// The master seals the items of a sealed fan-out, so the same owner must have sealed the old items.
+func (j jobRunner) canReuseItems(ctx context.Context, spec, old task.Spec, items []json.RawMessage) (bool, error) {
+	if items == nil || old.Source(task.EachItem) == "" {
+		return false, nil
+	}
+	if spec.Seal == "" {
+		return true, nil
+	}
+	key, err := j.sealKeyFor(ctx, spec)
+	if err != nil {
+		return false, err
+	}
+	_, blocks, err := workflow.Pack(items)
+	isSealed := err == nil && old.Owner == spec.Owner && key.Verify(old) == nil
+	for k, data := range blocks {
+		isSealed = isSealed && seal.CoversValues(old.Seal, k, sha256.Sum256(data))
+	}
+	return isSealed, nil
+}
+
 // repeatedFanOut returns the array that a fan-out retries, directly or through retries that never received items.
-// It returns the zero Snapshot if there is no such array, or if a resume has started the fan-out over.
+// It returns the zero Snapshot if there is no such array, or if a resume has started the fan-out over. If the search
+// ends at a run whose definition is not stored, it returns what remains of that run, which may be only the ID.
 func (j jobRunner) repeatedFanOut(ctx context.Context, spec task.Spec) (taskstore.Snapshot, error) {
 	for spec.RetryOf != "" && !spec.RetryFresh {
 		t, err := j.loadTask(ctx, spec.RetryOf)
 		switch {
-		case err != nil || t.Spec.StepOf != spec.StepOf || t.Spec.Source(task.EachItem) == "":
+		case err != nil:
 			return taskstore.Snapshot{}, err
+		case t.Place == taskstore.Gone:
+			return taskstore.Snapshot{ID: spec.RetryOf}, nil
+		case t.SpecGone && t.Spec.StepOf == spec.StepOf && len(t.Last().Elements) > 0:
+			return t, nil
+		case t.Spec.StepOf != spec.StepOf || t.Spec.Source(task.EachItem) == "" && !t.SpecGone:
+			return taskstore.Snapshot{}, nil
 		case t.Spec.Array != nil:
 			return t, nil
 		case task.CompareIDs(t.Spec.RetryOf, spec.RetryOf) >= 0: // Hand-written specs may form a cycle.
@@ -149,6 +231,9 @@ func (j jobRunner) repeatedFanOut(ctx context.Context, spec task.Spec) (taskstor
 // unavailable, because the history has dropped the elements, or the array is a retry of only some elements.
 func (j jobRunner) storedItems(ctx context.Context, t taskstore.Snapshot) (items []json.RawMessage, _ error) {
 	shape := t.Spec.Array
+	if shape == nil {
+		return nil, nil
+	}
 	if shape.Chosen {
 		family, err := j.retries.Family(ctx, j.s, t.ID, lookup.Everything)
 		if err != nil && !errors.Is(err, lookup.ErrNoTask) {
@@ -209,9 +294,9 @@ func (j jobRunner) loadResult(ctx context.Context, a task.Attempt) ([]byte, erro
 	return a.Result, err
 }
 
-// storeArray writes a fan-out's values, which may not fit into one transaction, and then its new spec. Each
-// write requires the old spec, so no value changes once the task is an array.
-func (j jobRunner) storeArray(ctx context.Context, id task.ID, spec task.Spec, values [][]byte, old coordinator.Got) error {
+// storeArray writes a fan-out's values, which may not fit into one transaction, and then its new spec and
+// its warning, if any. Each write requires the old spec, so no value changes once the task is an array.
+func (j jobRunner) storeArray(ctx context.Context, id task.ID, spec task.Spec, values [][]byte, warning string, old coordinator.Got) error {
 	unchanged := coordinator.CheckOp(task.Path(id), old.Stat.Version)
 	for _, z := range workflow.ElementZnodes(id, spec.Array.Count, values, nil) {
 		err := j.term.Write(ctx, unchanged, createOp(z.Path, z.Data))
@@ -223,5 +308,9 @@ func (j jobRunner) storeArray(ctx context.Context, id task.ID, spec task.Spec, v
 		}
 	}
 	data := jsonfields.KeepUnknown[task.Spec](old.Bytes, spec.Encode())
-	return j.term.Write(ctx, coordinator.SetOp(task.Path(id), data, old.Stat.Version))
+	ops := []coordinator.Op{coordinator.SetOp(task.Path(id), data, old.Stat.Version)}
+	if warning != "" {
+		ops = append(ops, createOp(arrayWarningPath(id), []byte(warning)))
+	}
+	return j.term.Write(ctx, ops...)
 }

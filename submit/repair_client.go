@@ -6,6 +6,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/client/create"
 	"github.com/mwqueue/mw/internal/client/repair"
+	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -43,6 +44,10 @@ func (c repairClient) Array(ctx context.Context, id task.ID) (*repair.Array, err
 		return nil, err
 	}
 	return &repair.Array{ID: id, Spec: a.Spec, ElementReader: elementReader{a}}, nil
+}
+
+func (c repairClient) LoadResult(ctx context.Context, a task.Attempt) (task.Attempt, error) {
+	return blobstore.LoadResult(ctx, c.store(), a)
 }
 
 func (c repairClient) KeyHolder(ctx context.Context, key string) (Task, error) {

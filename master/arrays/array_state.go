@@ -22,6 +22,8 @@ type Found struct {
 	Blocks map[int][]byte
 	Counts []byte // nil if the znode does not exist
 
+	Warning string // concerns the array as a whole
+
 	Results     []byte // the data of the last results znode
 	ResultsLast int    // the number of that znode, or -1 if there is none
 	ResultsSize int    // total bytes of all results znodes
@@ -54,6 +56,7 @@ type Array struct {
 	uncharged  uncharged.Counts
 	totals     usageTotals
 	warnings   warningTotals
+	ownWarning string // see Found.Warning
 
 	// In blocked, the elements that wait for their counterparts are unfinished. It is nil for an array
 	// without a task.EachElement dependency.
@@ -78,6 +81,7 @@ func New(spec task.Spec, f Found, now time.Time) (*Array, error) {
 		spec: spec, progress: array.NewProgress(spec.Array.Count), deaths: make(map[int]int), lastPart: -1,
 		unsaved: make(map[int]bool), savedIn: make(map[int]int), dead: make(map[array.Range]*death), stored: storedOf(f), isFresh: true,
 		uncharged: parseUncharged(f.Counts), totals: parseUsageTotals(f.Counts), warnings: parseWarningTotals(f.Counts),
+		ownWarning: f.Warning,
 	}
 	for k, data := range f.Blocks {
 		if k >= array.Blocks(spec.Array.Count) {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/mwqueue/mw/internal/record/elementwarnings"
 )
@@ -27,7 +28,12 @@ func (t *warningTotals) add(p Part) {
 	}
 }
 
-// Warning summarizes the saved warnings of the successful elements. It returns "" if there are none.
+// Warning returns the array's own warning, and a summary of the saved warnings of the successful elements. It
+// returns "" if there are none.
 func (a *Array) Warning() string {
-	return a.warnings.Warnings.Summary(a.warnings.Warned, a.spec.Array.Number)
+	summary := a.warnings.Warnings.Summary(a.warnings.Warned, a.spec.Array.Number)
+	if a.ownWarning == "" {
+		return summary
+	}
+	return strings.TrimSuffix(a.ownWarning+"; "+summary, "; ")
 }

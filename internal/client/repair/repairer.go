@@ -42,6 +42,9 @@ type Client interface {
 	Array(ctx context.Context, id task.ID) (*Array, error)
 	Schedule(ctx context.Context, name string) (task.Schedule, error)
 
+	// LoadResult returns the attempt with its result, if the record lacks the result and the blob store has it.
+	LoadResult(ctx context.Context, a task.Attempt) (task.Attempt, error)
+
 	// KeyHolder returns the zero Task if the idempotency key is unused.
 	KeyHolder(ctx context.Context, key string) (read.Task, error)
 	Caller(ctx context.Context) caller.Identity

@@ -198,8 +198,8 @@ func (c *Repairer) mayHaveResults(ctx context.Context, ids ...task.ID) (found bo
 
 // withNewestInputs makes the retry of a step depend on the retries that have repeated its successful dependencies.
 // An array keeps the source of its items. If the list has changed, the retry is therefore refused, unless it is
-// limited to selected elements, such as the unsuccessful ones. If the source's retry is unfinished, the array
-// depends on that retry; see [Repairer.resubmitFanOut].
+// limited to selected elements, such as the unsuccessful ones. If the source's retry is unfinished, or the client
+// cannot read both lists, the array depends on that retry, and the master compares them; see [Repairer.resubmitFanOut].
 func (c *Repairer) withNewestInputs(ctx context.Context, spec task.Spec, selectsElements bool) (task.Spec, error) {
 	if spec.StepOf == "" || len(spec.After) == 0 {
 		return spec, nil
@@ -234,8 +234,12 @@ func (c *Repairer) withNewestInputs(ctx context.Context, spec task.Spec, selects
 			case a.Each != task.EachItem || spec.Array == nil, !selectsElements && rep.newest.Ended.IsZero():
 				spec.After[i].Task = rep.newest.ID
 			case !selectsElements && rep.done.ID != "":
-				if err := c.checkSameItems(ctx, spec, input.ID, rep.done); err != nil {
+				compared, err := c.checkSameItems(ctx, spec, input.ID, rep.done)
+				if err != nil {
 					return spec, err
+				}
+				if !compared {
+					spec.After[i].Task = rep.done.ID
 				}
 			}
 		}
@@ -244,21 +248,31 @@ func (c *Repairer) withNewestInputs(ctx context.Context, spec task.Spec, selects
 }
 
 // checkSameItems refuses the retry of a fan-out if a successful retry of its source has produced other items.
-func (c *Repairer) checkSameItems(ctx context.Context, fanOut task.Spec, source task.ID, repeated read.Task) error {
-	differs, err := c.dataDiffers(ctx, source, repeated, false)
-	if err != nil || !differs {
-		return err
-	}
+// It reports false if either list is unavailable.
+func (c *Repairer) checkSameItems(ctx context.Context, fanOut task.Spec, source task.ID, repeated read.Task) (compared bool, _ error) {
 	old, err := c.client.Task(ctx, source)
-	if err != nil && !errors.Is(err, taskstore.ErrNoTask) {
-		return err
+	if errors.Is(err, taskstore.ErrNoTask) {
+		return false, nil
+	} else if err != nil {
+		return false, err
 	}
-	oldItems, _ := workflow.Items(old.Last.Result) // An invalid list has no items, and a record omits a large result.
-	newItems, _ := workflow.Items(repeated.Last.Result)
-	if workflow.SameItems(oldItems, newItems) {
-		return nil
+	if ref := old.Last.Artifacts.Result; ref != "" && ref == repeated.Last.Artifacts.Result {
+		return true, nil
+	}
+	var results [2][]byte
+	for i, last := range []task.Attempt{old.Last, repeated.Last} {
+		last, err := c.client.LoadResult(ctx, last)
+		if err != nil || last.Outcome == "" || last.ResultBytes > 0 {
+			return false, context.Cause(ctx) // The master can wait for an upload, or for the blob store.
+		}
+		results[i] = last.Result
+	}
+	oldItems, _ := workflow.ItemsFor(fanOut, results[0])
+	newItems, _ := workflow.ItemsFor(fanOut, results[1]) // An invalid list matches nothing.
+	if bytes.Equal(results[0], results[1]) || workflow.SameItems(oldItems, newItems) {
+		return true, nil
 	}
 	const format = `%s %w: %s has changed its list of items; use "mw resume --from %s %s" for the new list, or "mw retry %s" for the old list`
 	elements := RangeName(fanOut.RetryOf, *fanOut.Array, array.Range{Last: fanOut.Array.Count - 1})
-	return fmt.Errorf(format, fanOut.RetryOf, read.ErrNotAgain, repeated.ID, fanOut.Step, fanOut.StepOf.Short(), elements)
+	return true, fmt.Errorf(format, fanOut.RetryOf, read.ErrNotAgain, repeated.ID, fanOut.Step, fanOut.StepOf.Short(), elements)
 }
