@@ -23,8 +23,8 @@ func TestFetchBacksUpLocalContent(t *testing.T) {
 	}{
 		{"success", false, endSucceeded, []string{"new"}, map[string]string{"f": "new"}},
 		{"local edit", true, endSucceeded, []string{"new"}, map[string]string{"f": "new", ".f.~1~": "old"}},
-		{"equal content", true, endFailed, []string{"old"}, map[string]string{"f": "old"}},
-		{"repeated failure", false, endFailed, []string{"part", "", ""}, map[string]string{"f": "", ".f.~1~": "old", ".f.~2~": "part"}},
+		{"equal content", true, endExited, []string{"old"}, map[string]string{"f": "old"}},
+		{"repeated failure", false, endExited, []string{"part", "", ""}, map[string]string{"f": "", ".f.~1~": "old", ".f.~2~": "part"}},
 		{"cancellation", true, endCancelled, []string{"new"}, map[string]string{"f": "old"}},
 	}
 	for _, tt := range tests {

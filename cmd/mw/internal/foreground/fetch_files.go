@@ -33,9 +33,9 @@ type FetchLog interface {
 type ending int
 
 const (
-	endCancelled ending = iota
-	endAborted          // the command was killed or could not start, or its record is missing
-	endFailed           // the command exited with its own error code
+	endCancelled ending = iota // the task was cancelled, and its command did not complete
+	endAborted                 // the command was killed or could not start, or its record is missing
+	endExited                  // the command exited with its own error code, or with 0 after it was asked to stop
 	endSucceeded
 )
 
@@ -47,12 +47,21 @@ func endingOf(status task.Status, last *task.Attempt) ending {
 	switch {
 	case status == task.StatusDone:
 		return endSucceeded
+	case last != nil && hasCompleted(last):
+		return endExited
 	case status == task.StatusCancelled:
 		return endCancelled
-	case last != nil && last.Outcome == task.OutcomeFailed && last.Exit > 0 && last.Exit < firstShellExit:
-		return endFailed
 	}
 	return endAborted
+}
+
+// hasCompleted reports whether a command has left its files as it intended. A command that was asked to stop must
+// have exited with 0, because many programs respond to the signal with an error code and partial files.
+func hasCompleted(a *task.Attempt) bool {
+	if a.Outcome == task.OutcomeFailed {
+		return a.Exit > 0 && a.Exit < firstShellExit
+	}
+	return a.Outcome != task.OutcomeLost && a.Exit == 0 && a.Signal == "" && a.Error == ""
 }
 
 // A Download implements --fetch for one task or array. It is not safe for concurrent use.
@@ -194,26 +203,26 @@ func (d *Download) saveElements(ctx context.Context, runs map[task.ID]ops.Select
 	})
 }
 
-// groupByEnding groups elements by their endings. It reads only the records of failed elements. An element
-// with [endFailed] is also listed under [endAborted].
+// groupByEnding groups elements by their endings. It reads only the records of unsuccessful elements. An element
+// with [endExited] is also listed under [endAborted] or [endCancelled].
 func (d *Download) groupByEnding(ctx context.Context, runs map[task.ID]ops.Selection, spans []retries.Span) map[ending][]retries.Span {
 	groups := make(map[ending][]retries.Span)
-	failed := make(map[task.ID][]array.Range)
+	unsuccessful := make(map[task.ID][]array.Range)
 	for _, span := range spans {
 		end := endingOf(span.Status, nil)
 		groups[end] = append(groups[end], span)
-		if span.Status == task.StatusFailed || span.Status == task.StatusDead {
-			failed[span.Run] = append(failed[span.Run], span.Range)
+		if end != endSucceeded && span.Status != task.StatusSkipped {
+			unsuccessful[span.Run] = append(unsuccessful[span.Run], span.Range)
 		}
 	}
-	for id, ranges := range failed {
+	for id, ranges := range unsuccessful {
 		run := runs[id]
 		run.Ranges = ops.MergeRanges(ranges)
-		// Without a record, an element stays aborted, which keeps local files and causes a warning.
+		// Without a record, an element keeps its lower ending, which keeps local files and causes a warning.
 		_ = d.client.ElementRows(ctx, run, func(row submit.Row) error {
-			if endingOf(row.Status, row.Record) == endFailed {
+			if endingOf(row.Status, row.Record) == endExited {
 				span := retries.Span{Range: array.Range{First: row.Position, Last: row.Position}, Run: id, Status: row.Status}
-				groups[endFailed] = append(groups[endFailed], span)
+				groups[endExited] = append(groups[endExited], span)
 			}
 			return nil
 		})
@@ -311,7 +320,7 @@ func mayReplace(local string, f submit.File, end ending) bool {
 	if err != nil || existing.Size() == 0 {
 		return true
 	}
-	return end == endFailed || end == endAborted && (f.Size > 0 || !f.Mode.IsRegular())
+	return end == endExited || end == endAborted && (f.Size > 0 || !f.Mode.IsRegular())
 }
 
 // report prints what the download has written, and returns err.
