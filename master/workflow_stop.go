@@ -73,6 +73,7 @@ func (j jobRunner) conclude(ctx context.Context, job board.Job, spec task.Spec, 
 	if !spec.ScheduledAt.IsZero() && job.Stop != task.StatusCancelled {
 		attempt.Warning = workflow.OrderWarning(job.Unit.ID(), steps, hasSucceeded)
 	}
+	m.Cancelled = job.Stop == task.StatusCancelled && status == task.StatusFailed
 	attempt.Steps = m.Encode()
 	result.Status, result.Attempt = status, &attempt
 	return nil

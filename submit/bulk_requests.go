@@ -10,6 +10,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/client/read"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/record/bulk"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/task"
@@ -142,6 +143,8 @@ func (b *bulkCall) checkUnconfirmed(ctx context.Context) error {
 				b.fail(id, ErrNotEnded)
 			case isRemoval:
 				b.fail(id, errors.New("the master did not remove the task; see the master's log"))
+			case b.control == task.ControlCancel && b.failedAfterCancel(ctx, t):
+				b.answered(id, nil)
 			case !t.Ended.IsZero():
 				b.fail(id, ErrFinal)
 			case b.isPause && b.control == task.ControlRelease: // A request of its own could open a gate.
@@ -152,6 +155,16 @@ func (b *bulkCall) checkUnconfirmed(ctx context.Context) error {
 		}
 	}
 	return b.controlEach(ctx, again)
+}
+
+// failedAfterCancel applies [workflow.FailedAfterCancel] to a task. It reads only the records of failed tasks that
+// may be workflows.
+func (b *bulkCall) failedAfterCancel(ctx context.Context, t Task) bool {
+	if t.State != string(task.StatusFailed) || t.Spec.Workflow == nil && !t.SpecGone {
+		return false
+	}
+	r, err := b.c.Handle(t.ID).Result(ctx)
+	return err == nil && workflow.FailedAfterCancel(r.Last)
 }
 
 // Matching returns the IDs of all tasks that match q, newest first. It ignores q.Limit, and omits

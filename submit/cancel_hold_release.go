@@ -11,12 +11,14 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/internal/client/create"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/task"
 )
 
 // Cancel asks the master to cancel the task, and returns once the task's status is
 // [task.StatusCancelled]. A running command has been killed by then, except on a worker of release
-// a6edfd5. If there is no master, Cancel waits for one.
+// a6edfd5. If there is no master, Cancel waits for one. A workflow whose finally step fails
+// during the cancellation ends as [task.StatusFailed], and Cancel still succeeds.
 //
 // The cancel request is stored as a task of its own, so a master executes it even if ctx is done
 // first. The error wraps [ErrFinal] if the task had already finished, and [ErrNoTask] if it does
@@ -61,7 +63,10 @@ func (h *Handle) awaitControl(ctx context.Context, control string, request *Hand
 	if r.Status == task.StatusDone {
 		return nil
 	}
-	if _, err := h.Result(ctx); err == nil {
+	if ended, err := h.Result(ctx); err == nil {
+		if control == task.ControlCancel && workflow.FailedAfterCancel(ended.Last) {
+			return nil
+		}
 		return fmt.Errorf("submit: %s %s: %w", control, h.id, ErrFinal)
 	}
 	return fmt.Errorf("submit: %s %s: the master returned status %q for the request %s", control, h.id, r.Status, request.id)

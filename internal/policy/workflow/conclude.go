@@ -110,6 +110,13 @@ func ConcludeStopped(steps []FinishedStep, succeeded func(task.ID) bool, stop ta
 	return status, attempt
 }
 
+// FailedAfterCancel reports whether last is the final record of a workflow that a cancellation has stopped, and that
+// a finally step has then failed. The cancellation has succeeded, although the workflow's status is "failed".
+func FailedAfterCancel(last task.Attempt) bool {
+	m, _ := ParseManifest(last.Steps) // Other tasks have no manifest.
+	return m.Cancelled
+}
+
 func failedCleanups(steps []FinishedStep) []FinishedStep {
 	return slices.DeleteFunc(slices.Clone(steps), func(s FinishedStep) bool { return !s.Finally || !s.Status.IsFailure() })
 }

@@ -25,10 +25,15 @@ type Manifest struct {
 	// Reused holds tasks that existed before the workflow: the finished steps of a run that it resumes,
 	// and tasks that a step's own idempotency key matched. Cancelling the workflow does not cancel them.
 	Reused bulk.Set `json:"reused,omitempty"`
+
+	// Cancelled is set only in the copy in a workflow's final record. See [FailedAfterCancel].
+	Cancelled bool `json:"cancelled,omitempty"`
 }
 
 // NewManifest returns the manifest for the given tasks.
-func NewManifest(own, reused []task.ID) Manifest { return Manifest{setOf(own), setOf(reused)} }
+func NewManifest(own, reused []task.ID) Manifest {
+	return Manifest{Own: setOf(own), Reused: setOf(reused)}
+}
 
 func setOf(ids []task.ID) bulk.Set {
 	numbers := make([]uint32, len(ids))

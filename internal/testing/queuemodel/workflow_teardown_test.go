@@ -169,7 +169,9 @@ func TestFailedTeardownAfterCancelAlerts(t *testing.T) {
 		s.set("", "clean")
 		w := s.submit(task.Spec{}, step("work", task.Spec{}), step("clean", task.Spec{Finally: true}))
 		advance(time.Second)
-		must(s.queue.RequestCancel(s.ctx, w.Ref))
+		if err := ops.CancelOne(s.ctx, s.queue, w.Ref); err != nil {
+			s.t.Errorf("cancel: got %v, want success", err)
+		}
 		s.expect(w.ID, "failed", "clean")
 		s.expectAlerts("step clean")
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -47,7 +48,8 @@ Examples:
 		Flags: append(sel.flags(), cmdline.ServiceFlags()...),
 		Action: func(c *cli.Context) error {
 			return sel.run(c, func(e elementSelection) error { return e.cancel(c) }, func(client ops.Queue, selected selection) error {
-				_, err := control(c, client, ops.Cancel, selected.Targets)
+				cancelled, err := control(c, client, ops.Cancel, selected.Targets)
+				warnAboutCleanups(c.Context, client, cancelled)
 				return err
 			})
 		},
@@ -96,7 +98,7 @@ func request(c *cli.Context, client ops.Queue, action ops.Action, targets ops.Ta
 			console.Notef("%s", cmdline.ErrorText(err))
 			code = max(code, 1)
 		case errors.Is(err, submit.ErrFinal):
-			console.Notef("%s has already finished%s%s", id, workflowFailure(c.Context, client, action, id), unfinishedRerun(c.Context, client, id))
+			console.Notef("%s has already finished%s", id, unfinishedRerun(c.Context, client, id))
 			code = max(code, 1)
 		case len(targets.IDs) > 1 && c.Context.Err() == nil:
 			code = max(code, noteFailure(err))
@@ -149,15 +151,19 @@ func unfinishedRerun(ctx context.Context, client ops.Queue, id task.ID) string {
 	return fmt.Sprintf("; it runs again as %s, which is unchanged", o.Decider)
 }
 
-// workflowFailure returns the reason why a workflow has failed instead of being cancelled, after a colon, or "".
-// A finally step can fail during the cancellation.
-func workflowFailure(ctx context.Context, client ops.Queue, action ops.Action, id task.ID) string {
-	if action != ops.Cancel {
-		return ""
+// warnAboutCleanups prints a warning for each cancelled workflow whose finally step has failed.
+func warnAboutCleanups(ctx context.Context, client ops.Queue, cancelled []task.ID) {
+	const maxTasks = 1000 // Reading every task would slow down a larger cancellation.
+	if len(cancelled) == 0 || len(cancelled) > maxTasks {
+		return
 	}
-	r, err := client.Result(ctx, ops.Ref{ID: id})
-	if err != nil || r.Status != task.StatusFailed || len(r.Last.Steps) == 0 {
-		return ""
+	tasks, _ := client.Lookup(ctx, cancelled) // The cancellation is recorded, so a failed read is not an error.
+	for _, t := range tasks {
+		if t.State != string(task.StatusFailed) {
+			continue
+		}
+		if r, err := client.Result(ctx, ops.Ref{ID: t.ID}); err == nil && workflow.FailedAfterCancel(r.Last) {
+			console.Notef("warning: %s ended as failed: %s", t.ID, r.Last.Error)
+		}
 	}
-	return ": " + r.Last.Error
 }
