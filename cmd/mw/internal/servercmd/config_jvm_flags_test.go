@@ -360,6 +360,7 @@ func TestRestrictionIsInactiveOnlyIfThatIsProved(t *testing.T) {
 		`printf -v SASL true; TEST && REQUIRE`,
 		`mapfile -t SASL <<<true; TEST && REQUIRE`,
 		`builtin read SASL <<<true; TEST && REQUIRE`,
+		`command read SASL <<<true; TEST && REQUIRE`,
 		`C=eval; $C SASL=true; TEST && REQUIRE`,
 		`declare -n R=SASL; SASL=false; R=true; TEST && REQUIRE`,
 		`declare -n R=OPTS; R=FLAG=true`,
@@ -401,6 +402,7 @@ func TestRestrictionIsInactiveOnlyIfThatIsProved(t *testing.T) {
 		`if [ "x$HEAP" = x ]; then export HEAP="-Xmx512M"; fi; base=$(dirname $0); TEST && REQUIRE`,
 
 		`set -eu; ulimit -n 4096; umask 027; mkdir -p logs; /opt/bin/prepare; printf '%s\n' a; TEST && REQUIRE`,
+		`if command -v java >/dev/null; then A=1; fi; TEST && REQUIRE`,
 		`H=$(hostname -f | cut -d. -f1); [ -f missing ] && REQUIRE`,
 		`V=$(unknown); N=4; M=$((N * 2)); TEST && REQUIRE`,
 		`read A <zoo.cfg; let B=1; SASL=false; TEST && REQUIRE`,
@@ -483,4 +485,70 @@ func TestNoRestrictionThatBashActivatesIsMissed(t *testing.T) {
 	if active < 50 {
 		t.Errorf("only %d scripts activate the flag", active)
 	}
+}
+
+// Each conditional suffix doubles the possible values of a flag, unless widening merges them.
+func TestValuesOfAFlagDoNotGrowExponentially(t *testing.T) {
+	script := "OPTS=-Dzookeeper.4lw.commands.whitelist=srvr\n"
+	for i := range 10 {
+		script += fmt.Sprintf("[ -x /missing/$(id -u) ] && OPTS=$OPTS,word%d\n", i)
+	}
+	inConfigDir(t, "java.env", scriptAbbreviations.Replace(script))
+	if n := len(possibleJVMFlags(".", []string{"java.env"})); n > 2*maxValues {
+		t.Fatalf("got %d lists of flags, want at most %d", n, 2*maxValues)
+	}
+
+	t.Setenv("SASL", "")
+	inConfigDir(t, "java.env", scriptAbbreviations.Replace(`OPTS=-Dzookeeper.4lw.commands.whitelist=srvr
+		for word in conf cons dirs envi mntr ruok stat wchs; do OPTS="$OPTS,$word"; done
+		TEST && REQUIRE`))
+	if _, err := configure(t, "--config", "zoo.cfg"); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestRestrictionAfterTheStepLimitPreventsTheStart(t *testing.T) {
+	long := strings.Repeat(":\n", maxScriptSteps+1)
+	for script, wantRefused := range map[string]bool{
+		"true && REQUIRE":                 true,
+		"F=FLAG=true; true && OPTS=$F":    true,
+		". ./secure.env":                  true,
+		"true && . $ZOOCFGDIR/secure.env": true,
+		"true && OPTS=FLAG=false":         false,
+		"P=java.env; . ./$P; . ././$P":    false,
+	} {
+		inConfigDir(t, "java.env", long+scriptAbbreviations.Replace(script))
+		if err := os.WriteFile("secure.env", []byte(scriptAbbreviations.Replace("REQUIRE")), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_, err := configure(t, "--config", "zoo.cfg")
+		if wantRefused && !strings.Contains(fmt.Sprint(err), "restricts access") || !wantRefused && err != nil {
+			t.Errorf("%s: got %v", script, err)
+		}
+	}
+}
+
+// No script may cause a panic, and a script without a ZooKeeper flag must not yield such a flag.
+func FuzzJVMScripts(f *testing.F) {
+	for _, script := range []string{
+		`if TEST; then REQUIRE; elif [[ $A == a* && -f $B ]]; then export OPTS+=" $(id)"; fi`,
+		`f() { local -r a=${1:-x}; return; }; for i in 1 {2..4}; do f "${i/1/2}" >/dev/null; done`,
+		`A=(1 [2]=b); B=$((A[0] + 1)); case ${A[@]} in 1|?) : ${C:=${#B}};; *) unset A;; esac`,
+		"while read a; do eval $a; done <<END\nFLAG=${!a}\nEND",
+		`P=java.env; . $P; source zoo.cfg; ( [ ! -n "$P" -o $P -eq 1 ] ) | cat <(ls) &`,
+		`not a script (`,
+	} {
+		f.Add(scriptAbbreviations.Replace(script))
+	}
+	f.Fuzz(func(t *testing.T, script string) {
+		mayInclude := strings.Contains(script, ". ") || strings.Contains(script, "source")
+		if mayInclude && strings.Contains(script, "/") {
+			t.Skip("the script may include a file outside its directory")
+		}
+		inConfigDir(t, "java.env", script)
+		s := settings{name: "zoo.cfg"}
+		if s.jvmProperties(); len(s.unapplied) > 0 && !strings.Contains(script, "z") {
+			t.Errorf("got the flags %v", s.unapplied)
+		}
+	})
 }

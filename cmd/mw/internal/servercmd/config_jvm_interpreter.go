@@ -25,6 +25,7 @@ type scriptInterpreter struct {
 	uncalled  []string                  // the functions defined since the last unknown construct
 	active    []string                  // the running functions and files
 	mentioned map[syntax.Node]bool      // the nodes whose source is in opaque
+	skipped   map[string]bool           // the files included after the step limit
 	steps     int
 
 	conditional  bool // the current statement may be skipped, so an assignment only adds values
@@ -72,6 +73,7 @@ func possibleJVMFlags(dir string, paths []string) []string {
 		functions: map[string][]*syntax.Stmt{},
 		declared:  map[string]bool{},
 		mentioned: map[syntax.Node]bool{},
+		skipped:   map[string]bool{},
 	}
 	for _, path := range paths {
 		in.runFile(path)
@@ -159,8 +161,9 @@ func (in *scriptInterpreter) run(stmts ...*syntax.Stmt) (result verdict) {
 	for _, stmt := range stmts {
 		in.steps++
 		if in.steps > maxScriptSteps {
-			in.unknown(stmt)
-			return undecided
+			in.skip(stmt)
+			result = undecided
+			continue
 		}
 		runs := holds
 		if stmt.Background || stmt.Coprocess || stmt.Disown {
@@ -178,6 +181,27 @@ func (in *scriptInterpreter) run(stmts ...*syntax.Stmt) (result verdict) {
 		}
 	}
 	return result
+}
+
+// skip records a statement after the step limit, and reads each file that it includes once.
+func (in *scriptInterpreter) skip(stmt *syntax.Stmt) {
+	in.unknown(stmt)
+	for node := range syntax.Preorder(stmt) {
+		call, ok := node.(*syntax.CallExpr)
+		if !ok || len(call.Args) < 2 || !isInclude(call.Args[0].Lit()) {
+			continue
+		}
+		for _, path := range in.expand(call.Args[1]) {
+			if !in.skipped[path] {
+				in.skipped[path] = true
+				in.runFile(path)
+			}
+		}
+	}
+}
+
+func isInclude(command string) bool {
+	return command == "." || command == "source"
 }
 
 // redirect records the effects of a redirection, and returns whether it succeeds.
@@ -431,6 +455,7 @@ func (in *scriptInterpreter) execute(stmt *syntax.Stmt, name string, args []*syn
 	case slices.Contains(readingCommands, name):
 	case slices.Contains(writingCommands, name), programPath().MatchString(name):
 		in.filesChanged = true
+	case name == "command" && len(args) > 0 && args[0].Lit() == "-v": // only looks up a name
 	case name == "set" && all(args, harmlessOption().MatchString):
 	case name == "printf" && len(args) > 0 && all(args[:1], isFormat):
 	case name == "break", name == "continue": // the body of a loop is conditional anyway
@@ -447,7 +472,7 @@ func (in *scriptInterpreter) execute(stmt *syntax.Stmt, name string, args []*syn
 	case slices.Contains(assigningBuiltins, name):
 		in.filesChanged = in.filesChanged || name == "cd"
 		in.forget(stmt)
-	case (name == "." || name == "source") && len(args) > 0:
+	case isInclude(name) && len(args) > 0:
 		paths := in.expand(args[0])
 		in.mention(stmt) // the arguments may be flags
 		for _, path := range paths {

@@ -46,16 +46,27 @@ func bounded(values []string) []string {
 }
 
 // widen returns a set that allows any value, and keeps only the ZooKeeper flags of the given values.
+// A flag with too many values gets an unknown value, so that the set cannot grow exponentially.
 func widen(values []string) []string {
-	var flags []string
+	properties := map[string][]string{}
 	for _, value := range values {
 		if !strings.Contains(value, "-Dzookeeper.") {
 			continue
 		}
 		for name, value := range maps.Collect(systemProperties(separateFlags(value))) {
 			if strings.HasPrefix(name, "zookeeper.") {
-				flags = append(flags, unevaluated+" -D"+name+"="+value)
+				properties[name] = append(properties[name], value)
 			}
+		}
+	}
+	var flags []string
+	for name, values := range properties {
+		values = union(values, nil)
+		if len(values) > maxValues || strings.Contains(strings.Join(values, " "), unevaluated) {
+			values = []string{unevaluated}
+		}
+		for _, value := range values {
+			flags = append(flags, unevaluated+" -D"+name+"="+value)
 		}
 	}
 	return union(flags, anyValue)
