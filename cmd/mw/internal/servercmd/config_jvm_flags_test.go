@@ -95,6 +95,8 @@ func TestJVMFlagsThatNeedAShellAreReported(t *testing.T) {
 		"if true; then JVMFLAGS=" + jaasFlag + "jaas.conf; fi": "line 1 is not a plain assignment",
 		"[ -n \"$BIG\" ] && JVMFLAGS=-Djute.maxbuffer=8388608": "line 1 is not a plain assignment",
 		"\n. ./other.env":                          "line 2 is not a plain assignment",
+		"for f in *.env; do . $f; done":            "line 1 is not a plain assignment",
+		`[ -f "$(pwd)/a" ] && source "$(pwd)/a"`:   "line 1 is not a plain assignment",
 		"JVMFLAGS=" + jaasFlag + "`pwd`/jaas.conf": "does not run the command",
 		`JVMFLAGS="-ea $(cat flags)"`:              "lacks the flags that a command prints",
 	} {

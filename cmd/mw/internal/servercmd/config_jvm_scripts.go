@@ -60,7 +60,7 @@ func (j *jvmScripts) read(path string) (unset []string, err error) {
 	for _, stmt := range file.Stmts {
 		source := text[stmt.Pos().Offset():stmt.End().Offset()]
 		list := assignments(stmt)
-		if len(list) == 0 && maySetProperty(source) {
+		if len(list) == 0 && (includesFile(stmt) || serverProperty().MatchString(source)) {
 			err = fmt.Errorf("line %d is not a plain assignment", stmt.Pos().Line())
 		}
 		for _, a := range list {
@@ -85,9 +85,15 @@ func parseScript(path string) (text string, file *syntax.File, err error) {
 	return text, file, err
 }
 
-func maySetProperty(statement string) bool {
-	includes := strings.HasPrefix(statement, ". ") || strings.HasPrefix(statement, "source ")
-	return includes || serverProperty().MatchString(statement)
+// includesFile reports whether a statement includes another script, also inside a loop or behind a condition.
+func includesFile(stmt *syntax.Stmt) (found bool) {
+	syntax.Walk(stmt, func(node syntax.Node) bool {
+		if call, ok := node.(*syntax.CallExpr); ok && len(call.Args) > 1 && isInclude(call.Args[0].Lit()) {
+			found = true
+		}
+		return !found
+	})
+	return found
 }
 
 // assignments returns the assignments of a statement such as "A=1" or "export A=1".
