@@ -57,7 +57,7 @@ func isOrdered(operator string, a, b any, asText bool) (bool, error) {
 		}
 	case isTextA && isTextB && (asText || isYearAndDate(textA, textB) || isYearAndDate(textB, textA)):
 		order = compareTexts(textA, textB)
-	case areVersions(textA, textB) && (isX || isY || compareVersions(textA, textB) != 0):
+	case areVersions(textA, textB) && (isX || isY || !dependsOnSuffix(textA, textB)):
 		return isOrderedVersion(operator, textA, textB)
 	case isTextA && isTextB && !isX && !isY:
 		order = compareTexts(textA, textB)
@@ -89,12 +89,17 @@ func areVersions(a, b string) bool { return version().MatchString(a) && version(
 // isOrderedVersion compares two versions as text. It returns an error unless their numeric parts give the same answer.
 // If only a suffix distinguishes the versions, they have no known order: 1.2-rc1 precedes 1.2, but 1.2-1 follows it.
 func isOrderedVersion(operator, a, b string) (bool, error) {
-	order, answer := compareVersions(a, b), satisfies(operator, strings.Compare(a, b))
-	if answer != satisfies(operator, order) || order == 0 && strings.ContainsAny(a+b, "-+") {
+	answer := satisfies(operator, strings.Compare(a, b))
+	if answer != satisfies(operator, compareVersions(a, b)) || dependsOnSuffix(a, b) {
 		return false, fmt.Errorf(`cannot evaluate %s %s %s: text order is unreliable for these versions; `+
 			`compare their parts, as in int(split(params.version, ".")[1])`, describe(a), operator, describe(b))
 	}
 	return answer, nil
+}
+
+// dependsOnSuffix reports whether only a suffix can order two versions, because their numeric parts are equal.
+func dependsOnSuffix(a, b string) bool {
+	return compareVersions(a, b) == 0 && strings.ContainsAny(a+b, "-+")
 }
 
 // compareVersions orders two versions by their numeric parts. A missing part counts as 0.
