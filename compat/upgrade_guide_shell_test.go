@@ -43,6 +43,7 @@ func TestInteropUpgradeGuideInterrupt(t *testing.T) {
 		var out strings.Builder
 		cmd := bashScript(t, s.cluster, script)
 		cmd.Dir, cmd.Stdout, cmd.SysProcAttr = dir, &out, &syscall.SysProcAttr{Setpgid: true}
+		cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // mw also holds the pipe.
 		check(t, cmd.Start())
 		await(t, "the task's start", func() bool { return len(must(filepath.Glob(dir+"/started"))(t)) > 0 })
 		check(t, syscall.Kill(-cmd.Process.Pid, syscall.SIGINT))
