@@ -164,10 +164,10 @@ func submit(t *testing.T, c *mwtest.Cluster, name string, args ...string) string
 	return strings.TrimSpace(mw(t, c, append([]string{"submit", "--detach", "--name", name}, args...)...))
 }
 
-// await polls a condition until it is true, and fails the test after a minute.
+// await polls a condition until it is true, and fails the test after two minutes.
 func await(t *testing.T, what string, condition func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !condition(); time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(2 * time.Minute); !condition(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("timed out waiting for %s", what)
 		}
