@@ -3,6 +3,7 @@ package submit
 import (
 	"context"
 	"iter"
+	"time"
 
 	"github.com/mwqueue/mw/internal/client/create"
 	"github.com/mwqueue/mw/internal/client/repair"
@@ -46,8 +47,11 @@ func (c repairClient) Array(ctx context.Context, id task.ID) (*repair.Array, err
 	return &repair.Array{ID: id, Spec: a.Spec, ElementReader: elementReader{a}}, nil
 }
 
+// listStallLimit is how long a retry waits for a blob store that does not respond. The master then compares the lists.
+const listStallLimit = 5 * time.Second
+
 func (c repairClient) LoadResult(ctx context.Context, a task.Attempt) (task.Attempt, error) {
-	return blobstore.LoadResult(ctx, c.store(), a)
+	return blobstore.LoadResult(ctx, c.blobs.PromptStore(listStallLimit), a)
 }
 
 func (c repairClient) KeyHolder(ctx context.Context, key string) (Task, error) {

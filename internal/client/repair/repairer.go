@@ -43,6 +43,7 @@ type Client interface {
 	Schedule(ctx context.Context, name string) (task.Schedule, error)
 
 	// LoadResult returns the attempt with its result, if the record lacks the result and the blob store has it.
+	// It does not wait for an outage of the store to end.
 	LoadResult(ctx context.Context, a task.Attempt) (task.Attempt, error)
 
 	// KeyHolder returns the zero Task if the idempotency key is unused.
