@@ -309,7 +309,8 @@ func (r *workflowRepair) renew(ctx context.Context, of task.ID, after []task.Aft
 	if slices.ContainsFunc(after, func(a task.After) bool { return a.If == task.IfFailed }) && of != r.old.ID {
 		return slices.Concat(after, elementWise), nil // the step handles a failure that has not happened, so it may be skipped
 	}
-	return nil, fmt.Errorf("%s %w: %s", of, read.ErrNotAgain, unmet) // ErrWouldSkip would change the API's stable code.
+	// ErrWouldSkip would change the API's stable code and the exit code of a bulk retry, so the message includes the hint.
+	return nil, fmt.Errorf("%s %w: %s; retry the dependency first", of, read.ErrNotAgain, unmet)
 }
 
 // copyElements stores the elements that must run again in a step that is an array.

@@ -1,11 +1,18 @@
 package queuemodel
 
 import (
+	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/policy/rerun"
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/submit"
@@ -76,6 +83,75 @@ func TestFanOutRetryWithoutLiveValues(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// The master can compare the lists, so the client must not wait for the blob store.
+func TestFanOutRetryIsSubmittedDuringStoreOutage(t *testing.T) {
+	inScene(t, func(s *scene) {
+		client := must(submit.Open(submit.Config{Coordinator: s.service}))
+		defer client.Close()
+		dir := filepath.Join(s.t.TempDir(), "blobs")
+		must(client.Blobs().Configure(s.ctx, blobstore.Change{Location: &blobstore.Location{URL: dir}}))
+		s.set(`["a", "b"]` + strings.Repeat(" ", task.MaxResult))
+		w := s.submit(task.Spec{}, step("list", task.Spec{}), step("load", task.Spec{}, task.StepAfter{Each: task.EachItem}))
+		s.expect(w.ID, "done", "list load load")
+		s.set(`["b", "a"]`)
+		s.expect(must(ops.RetryOne(s.ctx, s.queue, w.Steps[0].ID)).ID, "done", "list")
+
+		must(0, os.Rename(dir, dir+".unmounted"))
+		start := time.Now()
+		retry := must(ops.RetryOne(s.ctx, s.queue, w.Steps[1].ID)).ID
+		if took := time.Since(start); took > 10*time.Second {
+			s.t.Errorf("the client took %s to submit the retry, want at most 10s", took)
+		}
+		s.expect(retry, "done", "load load")
+	})
+}
+
+func TestWorkflowWithLostElementsIsNotRetryable(t *testing.T) {
+	inScene(t, func(s *scene) {
+		client := must(submit.Open(submit.Config{Coordinator: s.service}))
+		defer client.Close()
+		s.set(`["a", "b"]`, "load")
+		w := s.submit(task.Spec{}, step("list", task.Spec{}), step("load", task.Spec{}, task.StepAfter{Each: task.EachItem}))
+		s.expect(w.ID, "failed", "list load load")
+		load := w.Steps[1].ID
+		// The history keeps no elements of an array whose values are incomplete.
+		must(0, must(client.Session(s.ctx)).Delete(s.ctx, array.ValuesPath(load, 0), coordinator.AnyVersion))
+		s.archive(client, load)
+
+		for _, how := range []rerun.Request{{}, {From: []string{"load"}}} {
+			_, err := s.resumeWith(w.ID, how)
+			s.expectProblem(err, "not_retryable", http.StatusConflict, "has not kept the elements")
+		}
+	})
+}
+
+func TestRefusalOfSkippedWorkflowNamesTheRemedy(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.set("", "extract")
+		first := s.submit(task.Spec{}, step("extract", task.Spec{}))
+		second := s.submit(task.Spec{After: []task.After{{Task: first.ID}}}, step("load", task.Spec{}))
+		s.expect(second.ID, "skipped", "extract")
+		_, err := ops.RetryOne(s.ctx, s.queue, second.ID)
+		s.expectProblem(err, "not_retryable", http.StatusConflict, "retry the dependency first")
+
+		s.set("")
+		s.expect(must(ops.RetryOne(s.ctx, s.queue, first.ID)).ID, "done", "extract")
+		s.expect(must(ops.RetryOne(s.ctx, s.queue, second.ID)).ID, "done", "load")
+	})
+}
+
+// expectProblem checks how the HTTP API reports an error. Clients also act on causes, so there must be none.
+func (s *scene) expectProblem(err error, code string, status int, detail string) {
+	s.t.Helper()
+	p := api.NewProblem(err)
+	if p == nil {
+		s.t.Fatalf("got no error, want %s", code)
+	}
+	if p.Code != code || p.Status != status || len(p.Causes) > 0 || !strings.Contains(p.Detail, detail) {
+		s.t.Errorf("got %+v, want only the code %s, with the status %d and the text %q", *p, code, status, detail)
 	}
 }
 
