@@ -81,6 +81,8 @@ def test_delete_avoids_a_stale_connection():
     ("responses", "cancelled"),
     [
         ([LOST, FINISHED, (200, {"state": "cancelled"})], True),
+        ([LOST, FINISHED, (200, {"state": "failed", "last": {"steps": {"cancelled": True}}})], True),
+        ([LOST, FINISHED, (200, {"state": "failed", "last": {"steps": {}}})], False),
         ([LOST, FINISHED, (200, {"state": "done"})], False),
         ([LOST, SUCCESS], True),
         ([(503, {"code": "not_ready"}), FINISHED], False),

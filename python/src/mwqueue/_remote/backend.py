@@ -295,7 +295,9 @@ class HTTPBackend:
             if error.code != "finished":
                 raise
             # A request whose response was lost may have cancelled the task.
-            return bool(lost) and (self.poll(ref) or {}).get("state") == "cancelled"
+            outcome = (self.poll(ref) if lost else None) or {}
+            steps = outcome.get("last", {}).get("steps", {})  # A cancelled workflow fails if its finally step fails.
+            return outcome.get("state") == "cancelled" or bool(steps.get("cancelled"))
         return True
 
     def cancel_unstarted(self, ref: Document) -> bool:
