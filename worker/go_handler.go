@@ -92,6 +92,7 @@ type handlerState struct {
 	file     func() string // returns the path of the result file
 	limit    int           // see Task.ResultLimit
 	usedFile atomic.Bool   // the handler called ResultFile
+	sawLoss  atomic.Bool   // Task.Held has returned false
 }
 
 // SetResult sets the task's result, which dependent tasks and waiting clients can read. It returns
@@ -135,7 +136,20 @@ func (t Task) Moved() bool { return t.state != nil && t.state.moved.Load() }
 // also be paused right after Held returns true, so external systems should reject writes that carry
 // an older Task.Fence.
 func (t Task) Held() bool {
-	return t.state == nil || t.state.s == nil || !t.state.moved.Load() && time.Now().Before(t.state.s.Lease())
+	if t.state == nil || t.state.s == nil || !t.state.moved.Load() && time.Now().Before(t.state.s.Lease()) {
+		return true
+	}
+	t.state.sawLoss.Store(true)
+	return false
+}
+
+// stopCause returns the reason why a handler had to stop, or nil. A handler can detect a lost lease before ctx is
+// cancelled, and a late response can renew that lease afterward.
+func stopCause(ctx context.Context, t Task) error {
+	if ctx.Err() == nil && (!t.Held() || t.state != nil && t.state.sawLoss.Load()) {
+		return coordinator.ErrSessionLost
+	}
+	return context.Cause(ctx)
 }
 
 // runHandler runs an attempt with a Go handler.
@@ -191,19 +205,20 @@ func (w *Worker) runHandler(ctx context.Context, a *attempt, deadline time.Time)
 	if state.usedFile.Load() {
 		takeResult(state.file(), state.limit, &r)
 	}
-	a.recordJournal(context.Cause(ctx), &r)
+	cause := context.Cause(ctx)
+	if failure != nil || a.parent.JournalState().Halt != nil {
+		cause = stopCause(ctx, t)
+	}
+	a.recordJournal(cause, &r)
 	return r, nil
 }
 
 // recordError sets the outcome of an attempt whose handler failed.
 func recordError(ctx context.Context, t Task, f *handlerFailure, r *task.Attempt) {
 	r.Outcome, r.Exit, r.Error = task.OutcomeFailed, f.exit(), f.text
-	switch {
-	case ctx.Err() != nil:
-		r.Outcome = outcomeOf(context.Cause(ctx))
-	case !t.Held(): // the handler detected the lost lease before ctx was cancelled
-		r.Outcome = outcomeOf(coordinator.ErrSessionLost)
-	case f.retry != nil:
+	if cause := stopCause(ctx, t); cause != nil {
+		r.Outcome = outcomeOf(cause)
+	} else if f.retry != nil {
 		f.retry.record(r)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/launch/parent"
+	"github.com/mwqueue/mw/internal/policy/journal"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -33,6 +35,37 @@ func TestHandlerThatDetectsLostLeaseIsInterrupted(t *testing.T) {
 			t.Errorf("%s: the outcome is %s, permanent %v; want %s", tt.name, r.Outcome, r.Permanent, tt.want)
 		}
 	}
+}
+
+// The worker's context is still live in these cases, and the claim is valid again when the handler returns.
+func TestHandlerThatSawItsClaimLostIsInterrupted(t *testing.T) {
+	lost := errors.New("lost")
+	handler := func(ctx context.Context, t Task) ([]byte, error) {
+		t.state.moved.Store(true)
+		held := t.Held()
+		t.state.moved.Store(false)
+		if held {
+			return nil, nil
+		}
+		if t.Name == "in a step" {
+			return nil, parent.From(ctx).(*parent.Attempt).Journal().Abort(journal.Key{Kind: journal.Step, Name: "charge"}, lost)
+		}
+		return nil, lost
+	}
+	inBubble(t, Config{Slots: 1, Handlers: map[string]Handler{"lose": handler}}, func(b bubble) {
+		inst := b.instance("")
+		for n, name := range []string{"in the handler", "in a step"} {
+			b.create(task.PathPrefix, `{"handler":"lose","name":"`+name+`"}`)
+			b.create(task.AssignmentPath(inst, taskNumber(n)), "")
+			if err := b.s.AwaitGone(b.t.Context(), task.AssignmentPath(inst, taskNumber(n))); err != nil {
+				b.t.Fatal(err)
+			}
+			data, _, err := b.s.Get(b.t.Context(), task.AttemptPath(taskNumber(n), 1))
+			if a := task.ParseAttempt(data); err != nil || a.Outcome != task.OutcomeInterrupted || a.Charged != 0 {
+				b.t.Errorf("%s: got %+v, %v, want an interruption that uses no retry", name, a, err)
+			}
+		}
+	})
 }
 
 // A handler's error controls the retry, and its result is recorded in every case.
