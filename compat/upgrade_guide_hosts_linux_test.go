@@ -130,32 +130,6 @@ func awaitEvents(t *testing.T, dir, want string) {
 	})
 }
 
-// Slurm's scontrol reads a leading "-" in the value of TimeLimit as a decrement, and a plain number as minutes.
-func TestInteropUpgradeGuideTimeLimit(t *testing.T) {
-	guideRow(t, "`scontrol update TimeLimit=-1`")
-	requireInterop(t)
-	t.Parallel()
-	for _, tt := range []struct{ name, binary, value, want string }{
-		{"1.2.0 removes the limit", binaryOf(t, releases[3]), "-1", "UNLIMITED"},
-		{"one minute is subtracted", current, "-1", "59:00"},
-		{"UNLIMITED removes the limit", current, "UNLIMITED", "UNLIMITED"},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			c := start(t, mwtest.Config{Binary: tt.binary})
-			must(c.StartMaster("m1"))(t)
-			startWorker(t, c, "w1", 1)
-			slurm := func(args ...string) string {
-				return strings.TrimSpace(mw(t, c, append([]string{"slurm"}, args...)...))
-			}
-			id := slurm("sbatch", "--parsable", "--hold", "--time=60", "--output=/dev/null", "--wrap=true")
-			slurm("scontrol", "update", "JobId="+id, "TimeLimit="+tt.value)
-			if got := slurm("squeue", "--noheader", "--format=%l"); got != tt.want {
-				t.Errorf("time limit = %q, want %q", got, tt.want)
-			}
-		})
-	}
-}
-
 func TestInteropUpgradeGuideSharedDev(t *testing.T) {
 	guideRow(t, "use one `mw dev`")
 	requireInterop(t)

@@ -62,21 +62,6 @@ func TestInteropUpgradeGuideInterrupt(t *testing.T) {
 	}
 }
 
-func TestInteropUpgradeGuideDroppedSlurmOption(t *testing.T) {
-	guideRow(t, "that mw dropped")
-	old, upgraded := startWorkflowSites(t)
-	const invalid, changed = `"$MW" slurm srun --open-mode=x true`, `"$MW" slurm srun true`
-	if out, err := bashScript(t, old.cluster, invalid).CombinedOutput(); err != nil {
-		t.Errorf("1.2.0 returned %v, want it to drop the invalid value\n%s", err, out)
-	}
-	if out, err := bashScript(t, upgraded.cluster, invalid).CombinedOutput(); err == nil || !strings.Contains(string(out), "open-mode") {
-		t.Errorf("the working tree returned %v, want an error that names the option\n%s", err, out)
-	}
-	if out, err := bashScript(t, upgraded.cluster, changed).CombinedOutput(); err != nil {
-		t.Errorf("the changed command returned %v\n%s", err, out)
-	}
-}
-
 // bashScript returns a command that runs a script in which $MW is the cluster's binary.
 func bashScript(t *testing.T, c *mwtest.Cluster, script string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -13,9 +13,10 @@ type Options struct {
 }
 
 type optionSyntax struct {
-	name       string
-	spellings  []string // long names, and at most one letter
-	takesValue bool
+	name         string
+	spellings    []string // long names, and at most one letter
+	takesValue   bool
+	abbreviation string // selects the option even if other names start with it; may be empty
 }
 
 // ParseOptions parses arguments as getopt_long does: options may follow arguments, letters may be
@@ -28,7 +29,7 @@ func ParseOptions(syntax string, args []string) (Options, error) {
 	for entry := range strings.FieldsSeq(syntax + " help usage version|V") {
 		names, takesValue := strings.CutSuffix(entry, "=")
 		spellings := strings.Split(names, "|")
-		known = append(known, optionSyntax{spellings[0], spellings, takesValue})
+		known = append(known, optionSyntax{name: spellings[0], spellings: spellings, takesValue: takesValue})
 	}
 	return parseOptions(known, args)
 }
@@ -75,6 +76,9 @@ func findOption(known []optionSyntax, name string, isLong bool) (optionSyntax, e
 	var matches []optionSyntax
 	for _, o := range known {
 		if slices.Contains(o.spellings, name) && isLong == (len(name) > 1) {
+			return o, nil
+		}
+		if isLong && name != "" && name == o.abbreviation {
 			return o, nil
 		}
 		if isLong && name != "" && slices.ContainsFunc(o.spellings, func(s string) bool { return len(s) > 1 && strings.HasPrefix(s, name) }) {

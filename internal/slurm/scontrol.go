@@ -19,7 +19,7 @@ func ParseScontrol(args []string) (o Options, warning string, err error) {
 	all := slurmoption.Of(slurmoption.Scontrol)
 	known := make([]optionSyntax, len(all))
 	for i, option := range all {
-		known[i] = optionSyntax{option.Name, strings.Fields(option.Name + " " + option.Letter), option.NeedsValue}
+		known[i] = optionSyntax{option.Name, strings.Fields(option.Name + " " + option.Letter), option.NeedsValue, option.Abbreviation}
 	}
 	if o, err = parseOptions(known, args); err != nil {
 		return o, "", err
@@ -27,7 +27,7 @@ func ParseScontrol(args []string) (o Options, warning string, err error) {
 	var given []slurmoption.Setting
 	for _, option := range all {
 		for _, value := range o.values[option.Name] {
-			err = cmp.Or(err, option.Check(slurmoption.Scontrol, value))
+			err = cmp.Or(err, option.Check(slurmoption.Scontrol))
 			given = append(given, slurmoption.Setting{Option: option, Value: value})
 		}
 	}
@@ -158,24 +158,41 @@ func ShowConfig(now time.Time) string {
 
 // ParseSettings parses the KEY=VALUE arguments of "scontrol update". The keys are in lower case.
 // KEY+=VALUE and KEY-=VALUE mean KEY=+VALUE and KEY=-VALUE for the key TimeLimit.
-func ParseSettings(args []string) (map[string]string, error) {
-	settings := make(map[string]string)
+// The warnings describe values whose effect the user may not expect.
+func ParseSettings(args []string) (settings map[string]string, warnings []string, err error) {
+	settings = make(map[string]string)
+	var isMinusOne bool // the last time limit is spelled TimeLimit=-1
 	for i := 0; i < len(args); i++ {
 		key, value, ok := strings.Cut(args[i], "=")
 		if !ok && i == 0 && len(args) > 1 { // as in "update job 42"
 			i, value = 1, args[1]
 		} else if !ok {
-			return nil, fmt.Errorf("Invalid input: %.40s: want KEY=VALUE", args[i])
+			return nil, nil, fmt.Errorf("Invalid input: %.40s: want KEY=VALUE", args[i])
 		}
 		if name := strings.TrimRight(key, "+-"); strings.EqualFold(name, "timelimit") {
+			isMinusOne = key == name && value == "-1"
 			key, value = name, key[len(name):]+value
-		}
-		if value == "" && !strings.EqualFold(key, "reason") {
-			return nil, fmt.Errorf("Invalid input: %.40s: the value is missing", args[i])
 		}
 		settings[cmp.Or(Keyword(key, "jobid", "nodename"), strings.ToLower(key))] = value
 	}
-	return settings, nil
+	if isMinusOne { // The value means "no limit", as it does for sbatch.
+		settings["timelimit"] = "UNLIMITED"
+		warnings = append(warnings, "TimeLimit=-1 removes the time limit, but Slurm subtracts one minute: "+
+			"write TimeLimit=UNLIMITED to remove the limit, or TimeLimit-=1 to subtract a minute")
+	}
+	if list, ok := settings["partition"]; ok {
+		first, rest, _ := strings.Cut(list, ",")
+		if first == "" {
+			warnings = append(warnings, "Partition has an empty name, which selects the default partition")
+		}
+		if rest != "" {
+			warnings = append(warnings, fmt.Sprintf("ignored all partitions but the first, because a job has only one: %.400s", rest))
+		}
+	}
+	if nice, ok := settings["nice"]; ok && nice == "" {
+		warnings = append(warnings, "Nice has no value, which means Nice=100")
+	}
+	return settings, warnings, nil
 }
 
 // IsRelative reports whether the settings change a job's time limit by an amount, as in TimeLimit=+10.
@@ -186,9 +203,6 @@ func IsRelative(settings map[string]string) bool {
 // JobEdit converts the settings of "scontrol update JobId=…" to an edit. The limit parameter is the job's current
 // time limit, or 0 for none. It is needed only if [IsRelative] is true.
 func JobEdit(settings map[string]string, limit time.Duration, now time.Time) (e task.Edit, err error) {
-	if strings.Contains(settings["partition"], ",") {
-		return e, errors.New("a job can be moved only to one partition")
-	}
 	var args []string
 	for key, value := range settings {
 		option := map[string]string{"timelimit": "time", "partition": "partition", "nice": "nice", "starttime": "begin"}[key]

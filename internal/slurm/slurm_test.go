@@ -2,6 +2,7 @@ package slurm
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -146,12 +147,12 @@ func TestFormats(t *testing.T) {
 
 func TestRelativeTimeLimit(t *testing.T) {
 	for arg, want := range map[string]string{
-		"TimeLimit=+10": "1h10m0s", "timelimit+=1-0": "25h0m0s", "TimeLimit=-1": "59m0s", "TimeLimit-=30": "30m0s", "TimeLimit=10": "10m0s",
+		"TimeLimit=+10": "1h10m0s", "timelimit+=1-0": "25h0m0s", "TimeLimit=-2": "58m0s", "TimeLimit-=30": "30m0s", "TimeLimit=10": "10m0s",
 		"TimeLimit=-60": "is only 01:00:00", "TimeLimit=+UNLIMITED": "needs an amount", "TimeLimit=+": "want minutes",
-		"TimeLimit=": "the value is missing", "Partition=a,b": "one partition",
+		"TimeLimit=": "want minutes", "TimeLimit-=1": "59m0s", "TimeLimit=-1:00": "59m0s",
 	} {
 		var e task.Edit
-		settings, err := ParseSettings([]string{"JobId=1", arg})
+		settings, _, err := ParseSettings([]string{"JobId=1", arg})
 		if err == nil {
 			e, err = JobEdit(settings, time.Hour, time.Now())
 		}
@@ -168,6 +169,38 @@ func TestRelativeTimeLimit(t *testing.T) {
 	}
 }
 
+func TestUpdateWarnings(t *testing.T) {
+	for _, tt := range []struct {
+		args, warning string
+		want          task.Edit
+	}{
+		{"TimeLimit=-1", "TimeLimit=UNLIMITED to remove the limit, or TimeLimit-=1", task.Edit{Timeout: new(task.Duration(0))}},
+		{"TimeLimit=UNLIMITED", "", task.Edit{Timeout: new(task.Duration(0))}},
+		{"TimeLimit=-1 TimeLimit-=1", "", task.Edit{Timeout: new(task.Duration(59 * time.Minute))}},
+		{"TimeLimit= TimeLimit=5", "", task.Edit{Timeout: new(task.Duration(5 * time.Minute))}},
+		{"Partition=a,b", "only one: b", task.Edit{Queue: "a"}},
+		{"Partition=a,", "", task.Edit{Queue: "a"}},
+		{"Partition=", "the default partition", task.Edit{Queue: task.DefaultQueue}},
+		{"Nice=", "Nice=100", task.Edit{Priority: new(-1)}},
+	} {
+		settings, warnings, err := ParseSettings(strings.Fields("JobId=1 " + tt.args))
+		if got := strings.Join(warnings, "\n"); err != nil || !strings.Contains(got, tt.warning) || tt.warning == "" && got != "" {
+			t.Errorf("%s: warnings %q, error %v; want %q", tt.args, got, err, tt.warning)
+		}
+		if got, err := JobEdit(settings, time.Hour, time.Now()); err != nil || !reflect.DeepEqual(got, tt.want) {
+			t.Errorf("%s: edit %+v, error %v; want %+v", tt.args, got, err, tt.want)
+		}
+	}
+}
+
+func TestScontrolAbbreviations(t *testing.T) {
+	for word, want := range map[string]string{"--h": "help", "--u": "usage", "--hi": "hide", "--cluster=mw": "clusters"} {
+		if o, _, err := ParseScontrol([]string{word}); err != nil || !o.Has(want) {
+			t.Errorf("%s: options %+v, error %v; want --%s", word, o, err, want)
+		}
+	}
+}
+
 func FuzzCommandLines(f *testing.F) {
 	for _, line := range []string{"-o %.10i%%%j -S -t,i", "-O jobid:.3x -t all", "-o state%-3,jobid -S 0304 -j 1_[2-3]", "--array=1-9:2 -t 1-2 -b noon --wrap x"} {
 		f.Add(line)
@@ -180,7 +213,7 @@ func FuzzCommandLines(f *testing.F) {
 		_, _ = ParseJobID(line)
 		_, _ = submission(nil, "#!/bin/sh\n#PBS "+line+"\n#BSUB "+line+"\n", nil)
 		_, _ = submission(args, "#!/bin/sh\n", nil)
-		if settings, err := ParseSettings(args); err == nil {
+		if settings, _, err := ParseSettings(args); err == nil {
 			_, _ = JobEdit(settings, time.Hour, now)
 		}
 	})

@@ -44,7 +44,7 @@ func parse(context slurmoption.Context, args []string) (c CommandLine, err error
 		if o, value, args, err = nextOption(all, args); err != nil {
 			return c, err
 		}
-		if err := o.Check(context, value); err != nil {
+		if err := o.Check(context); err != nil {
 			return c, err
 		}
 		switch word := "--" + o.Name; {
@@ -70,7 +70,8 @@ func nextOption(all []slurmoption.Option, words []string) (o slurmoption.Option,
 	if name, isLong := strings.CutPrefix(word, "--"); isLong {
 		name, value, attached = strings.Cut(name, "=")
 		matches := slices.DeleteFunc(slices.Clone(all), func(o slurmoption.Option) bool { return !strings.HasPrefix(o.Name, name) })
-		switch exact := slices.IndexFunc(matches, func(o slurmoption.Option) bool { return o.Name == name }); {
+		isExact := func(o slurmoption.Option) bool { return o.Name == name || name != "" && o.Abbreviation == name }
+		switch exact := slices.IndexFunc(matches, isExact); {
 		case exact >= 0:
 			o = matches[exact]
 		case len(matches) == 1:

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/syntax/slurmoption"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/task"
@@ -122,6 +123,9 @@ func TestOptionValues(t *testing.T) {
 		"--gres=gpu:1,fpga:1":         "a part of --gres",
 		"--distribution=block:cyclic": "a part of --distribution",
 		"--tres-bind=gres/nic:none":   "a part of --tres-bind",
+		"--wait=+5":                   "",
+		"--immediate=2000000000":      "",
+		"--no-":                       "--no-kill",
 		"--wait=soon":                 "want a number of seconds",
 		"--immediate=-1":              "want a number of seconds",
 		"--open-mode=read":            "want append or truncate",
@@ -130,10 +134,35 @@ func TestOptionValues(t *testing.T) {
 		line, err := Parse([]string{word})
 		got := slurmoption.Warning(slurmoption.SrunInJob, line.Settings)
 		if err != nil {
-			got = err.Error()
+			t.Errorf("%s: %v", word, err)
 		}
 		if !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: got %q, want %q", word, got, want)
+		}
+	}
+}
+
+func TestInvalidTasksPerGPU(t *testing.T) {
+	job := &step.Job{Nodes: []step.Node{{Name: "n1", CPUs: 4}}, GPUs: 2}
+	for args, want := range map[string]struct {
+		tasks     int // 0 if the step fails
+		isIgnored bool
+	}{
+		"--ntasks-per-gpu=2":                 {4, false},
+		"--ntasks-per-gpu=":                  {1, true},
+		"--ntasks-per-gpu=x --gpu-bind=none": {1, true},
+		"--ntasks-per-gpu=x":                 {0, false},
+	} {
+		line, err := Parse(strings.Fields(args))
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, warning, err := newShape(line, func(string) string { return "" }, job)
+		if err != nil {
+			s.tasks = 0
+		}
+		if s.tasks != want.tasks || strings.Contains(warning, "--ntasks-per-gpu") != want.isIgnored {
+			t.Errorf("%s: %d tasks, warning %q, error %v; want %+v", args, s.tasks, warning, err, want)
 		}
 	}
 }

@@ -102,16 +102,23 @@ func newShape(line CommandLine, getenv func(string) string, job *step.Job) (s sh
 	if !line.Has("ntasks") && s.perNode == 0 && inherited("SLURM_NTASKS") > 0 && s.nodes == len(job.Nodes) {
 		s.tasks = inherited("SLURM_NTASKS")
 	}
+	var warnings []string
 	if line.Has("ntasks-per-gpu") && !line.Has("ntasks") && s.perNode == 0 {
 		gpus := c.of("gpus-per-node", 0, c.gresGPUs())
 		if gpus < 0 {
 			gpus = job.GPUs
 		}
-		s.tasks = cmp.Or(c.of("ntasks-per-gpu", 1, 1)*c.of("gpus", 0, gpus*s.nodes), s.tasks)
+		optional := &counts{CommandLine: line} // The step fails only if its GPU binding needs this value.
+		if perGPU := optional.of("ntasks-per-gpu", 1, 1); optional.err != nil {
+			warnings = append(warnings, "ignored an invalid value: "+optional.err.Error())
+		} else {
+			s.tasks = cmp.Or(perGPU*c.of("gpus", 0, gpus*s.nodes), s.tasks)
+		}
 	}
 	if s.tasks < least {
-		warning = fmt.Sprintf("can't run %d processes on %d nodes, setting nnodes to %[1]d", s.tasks, least)
+		warnings = append(warnings, fmt.Sprintf("can't run %d processes on %d nodes, setting nnodes to %[1]d", s.tasks, least))
 	}
+	warning = strings.Join(warnings, "; ")
 	s.nodes = min(s.nodes, s.tasks)
 	if s.perNode > 0 && !line.Has("nodes") {
 		s.nodes = max(min(s.nodes, (s.tasks+s.perNode-1)/s.perNode), len(s.required))

@@ -70,6 +70,13 @@ var table = []struct {
 // aliases maps other spellings of an option to its name.
 var aliases = map[string]string{"tasks-per-node": "ntasks-per-node", "cpu_bind": "cpu-bind", "mem_bind": "mem-bind"}
 
+// abbreviations holds the prefixes that select an option although other options share them. Each was unique in 1.2.0.
+var abbreviations = [4]map[string]string{
+	SrunInJob:   {"no-kill": "no-"},
+	SrunOutside: {"no-kill": "no-"},
+	Scontrol:    {"help": "h", "usage": "u"},
+}
+
 // The following maps hold regular expressions for whole values, by option name.
 var (
 	// alwaysValues are the values of ignored options that request what mw does anyway.
@@ -82,11 +89,11 @@ var (
 		"tres-bind":    `gres/gpu:[^+]*`,
 	}
 
-	// validValues are the valid values of the options that no later stage checks.
+	// validValues are the valid values of the options that no later stage checks. Other values cause a warning.
 	validValues = map[string]struct{ pattern, want string }{
-		"immediate":        {`\d{0,9}`, "a number of seconds"},
-		"wait":             {`\d{1,9}`, "a number of seconds"},
-		"kill-on-bad-exit": {`\d*|yes|no`, "0 or 1"},
+		"immediate":        {`(\+?\d+)?`, "a number of seconds"},
+		"wait":             {`\+?\d+`, "a number of seconds"},
+		"kill-on-bad-exit": {`\d*|yes|no`, "0 or 1 (the default)"},
 		"open-mode":        {`(?i)[at].*`, "append or truncate"},
 	}
 )
@@ -98,6 +105,7 @@ func matches(pattern, value string) bool {
 // An Option is one spelling of an option of a command.
 type Option struct {
 	Name, Letter         string
+	Abbreviation         string // selects the option even if other names start with it; usually empty
 	NeedsValue, MayValue bool
 
 	effects [4]Effect
@@ -115,6 +123,7 @@ func Of(c Context) (all []Option) {
 			if letter, name, ok := strings.Cut(o.Name, ","); ok {
 				o.Letter, o.Name = letter, name
 			}
+			o.Abbreviation = abbreviations[c][o.Name]
 			all = append(all, o)
 		}
 	}
@@ -132,13 +141,10 @@ func (o Option) Key() string {
 // Effect returns the option's effect in a context.
 func (o Option) Effect(c Context) Effect { return o.effects[c] }
 
-// Check returns an error if the option is refused, or if its value is invalid.
-func (o Option) Check(c Context, value string) error {
+// Check returns an error if the option is refused.
+func (o Option) Check(c Context) error {
 	if o.effects[c] == Refused {
 		return fmt.Errorf("--%s is not supported: %s", o.Name, remedy(o.Name))
-	}
-	if valid, ok := validValues[o.Key()]; ok && !matches(valid.pattern, value) {
-		return fmt.Errorf("--%s is %.40q, want %s", o.Name, value, valid.want)
 	}
 	return nil
 }
@@ -161,10 +167,13 @@ type Setting struct {
 	Value string
 }
 
-// Warning returns a warning that lists the settings which a context ignores, or "" if there are none.
+// Warning returns a warning that lists the settings and invalid values which a context ignores, or "" if there are none.
 func Warning(c Context, settings []Setting) string {
-	var ignored []string
+	var ignored, warnings []string
 	for _, s := range settings {
+		if valid, ok := validValues[s.Key()]; ok && !matches(valid.pattern, s.Value) {
+			warnings = append(warnings, fmt.Sprintf("ignored the invalid value %.40q of --%s: want %s", s.Value, s.Name, valid.want))
+		}
 		always, hasAlways := alwaysValues[s.Key()]
 		complete, hasParts := stepValues[s.Key()]
 		switch text := strings.TrimSuffix("--"+s.Name+"="+s.Value, "="); {
@@ -174,12 +183,12 @@ func Warning(c Context, settings []Setting) string {
 			ignored = append(ignored, "a part of "+text)
 		}
 	}
-	if len(ignored) == 0 {
-		return ""
-	}
 	where := ""
 	if c == SrunInJob {
 		where = " in a job step"
 	}
-	return fmt.Sprintf("ignored options that have no effect%s: %.400s", where, strings.Join(ignored, ", "))
+	if len(ignored) > 0 {
+		warnings = append(warnings, fmt.Sprintf("ignored options that have no effect%s: %.400s", where, strings.Join(ignored, ", ")))
+	}
+	return strings.Join(warnings, "; ")
 }

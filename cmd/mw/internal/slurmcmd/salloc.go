@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -103,6 +104,11 @@ func newSallocCall(line srun.CommandLine) (call sallocCall, err error) {
 		name = filepath.Base(line.Command[0])
 	default:
 		call.Command = []string{cmp.Or(os.Getenv("SHELL"), "/bin/sh")}
+	}
+	if text := line.Options["immediate"]; text != "" {
+		if _, err := strconv.ParseUint(text, 10, 31); err != nil {
+			return call, fmt.Errorf("--immediate is %.40q, want a number of seconds", text)
+		}
 	}
 	if text, ok := line.Options["kill-command"]; ok {
 		signal, err := signals.Parse(cmp.Or(text, "TERM"))

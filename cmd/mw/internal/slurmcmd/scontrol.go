@@ -36,6 +36,7 @@ State=DOWN drains a node and declares it dead, as "mw workers dead" does. Its
 jobs are requeued without waiting for their disconnection tolerance.
 
 TimeLimit=+10 and TimeLimit+=10 add ten minutes to the current limit.
+TimeLimit-=10 subtracts ten minutes, and TimeLimit=UNLIMITED removes the limit.
 
 Example:
    mw slurm scontrol show job 42`
@@ -142,12 +143,15 @@ func show(c *cli.Context, args []string, oneLine bool, warn func(string)) error 
 		if entity == "nodes" {
 			format = cluster.ShowNodes
 		}
-		err = write(c, format(names, oneLine))
+		text := format(names, oneLine)
+		if text == "" && list != "" {
+			return fmt.Errorf("%s not found", list)
+		}
 		missing := slices.DeleteFunc(names, func(name string) bool { return format([]string{name}, oneLine) != "" })
 		if len(missing) > 0 {
-			return fmt.Errorf("%s not found", hostlist.Compress(missing))
+			warn(fmt.Sprintf("ignored names that were not found: %.400s", hostlist.Compress(missing)))
 		}
-		return err
+		return write(c, text)
 	})
 }
 
@@ -183,7 +187,7 @@ func requeue(ctx context.Context, q ops.Queue, id slurm.JobID) error {
 }
 
 func update(c *cli.Context, args []string, warn func(string)) error {
-	settings, err := slurm.ParseSettings(args)
+	settings, warnings, err := slurm.ParseSettings(args)
 	switch {
 	case err != nil:
 		return err
@@ -195,6 +199,9 @@ func update(c *cli.Context, args []string, warn func(string)) error {
 	edit, err := slurm.JobEdit(settings, 0, time.Now())
 	if err != nil && !slurm.IsRelative(settings) {
 		return err
+	}
+	for _, text := range warnings {
+		warn(text)
 	}
 	return changeJobs(c, []string{settings["jobid"]}, func(ctx context.Context, q ops.Queue, id slurm.JobID) (refusal error) {
 		if id.Elements != nil {

@@ -93,8 +93,8 @@ var errNodesBusy = errors.New("Unable to allocate resources: Requested nodes are
 
 // afterPatience calls the giveUp function if the job is not running after the time that --immediate allows.
 func afterPatience(ctx context.Context, q ops.Queue, line srun.CommandLine, id task.ID, giveUp func()) (stop func() bool) {
-	seconds, _ := strconv.Atoi(cmp.Or(line.Options["immediate"], "1")) // The parser has checked the value.
-	if !line.Has("immediate") || seconds == 0 {
+	seconds, _ := strconv.ParseInt(cmp.Or(line.Options["immediate"], "1"), 10, 32) // The caller has reported an invalid value.
+	if !line.Has("immediate") || seconds <= 0 {
 		return func() bool { return false }
 	}
 	return time.AfterFunc(time.Duration(seconds)*time.Second, func() {
