@@ -38,7 +38,10 @@ func proxiedPair(t *testing.T) (one, two *coordinator.Session, proxy *zktest.Pro
 	cfg := coordinator.Config{SessionTimeout: 10 * time.Second, Dial: front.Dial}
 	one = connect(t, cfg)
 	cfg.Dial = server.Dial
-	return one, connect(t, cfg), proxy
+	two = connect(t, cfg)
+	// Let the first probe finish. If a test silenced it, the client would reconnect before its lease expires.
+	synctest.Wait()
+	return one, two, proxy
 }
 
 // synctest fails the test if a goroutine is still running when the bubble ends.
