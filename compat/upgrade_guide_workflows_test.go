@@ -43,9 +43,17 @@ func TestInteropUpgradeGuideOrderOfText(t *testing.T) {
 	old.expect(whole, succeeds)
 	upgraded.expect(whole, fails)
 	upgraded.expect(migrateIf(`int(split(steps.installed.result, ".")[1]) < 10`), succeeds, "migrated")
-	upgraded.expect(`
+	loadIf := func(condition string) string {
+		return `
   count: 'true'
-  load: {after: count, if: steps.count.result != "" && steps.count.result > "0", run: echo loaded >> $WORK/did}`, succeeds)
+  load: {after: count, if: '` + condition + `', run: echo loaded >> $WORK/did}`
+	}
+	positive, small := loadIf(`steps.count.result > "0"`), loadIf(`steps.count.result < "1000"`)
+	old.expect(positive, succeeds)
+	upgraded.expect(positive, succeeds)
+	old.expect(small, succeeds, "loaded")
+	upgraded.expect(small, fails)
+	upgraded.expect(loadIf(`steps.count.result != "" && steps.count.result < "1000"`), succeeds)
 }
 
 func TestInteropUpgradeGuideObjectsByPosition(t *testing.T) {

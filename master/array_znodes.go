@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/master/arrays"
 	"github.com/mwqueue/mw/master/board"
@@ -83,9 +84,6 @@ func (r reader) parts(ctx context.Context, id task.ID, names []string, after str
 	return parts, nil
 }
 
-// arrayWarningPath returns the path of the warning that concerns an array as a whole.
-func arrayWarningPath(id task.ID) string { return task.Path(id) + "/warning" }
-
 // progress reads an array's saved progress and results into f, and counts the znodes that the
 // client has yet to create.
 func (r reader) progress(ctx context.Context, id task.ID, spec task.Spec, names []string, f *arrays.Found) error {
@@ -121,8 +119,8 @@ func (r reader) progress(ctx context.Context, id task.ID, spec task.Spec, names 
 		}
 		f.Counts = append([]byte{}, data...)
 	}
-	if has[arrayWarningPath(id)] {
-		data, _, err := r.s.Get(ctx, arrayWarningPath(id))
+	if has[attempts.WarningPath(id)] {
+		data, _, err := r.s.Get(ctx, attempts.WarningPath(id))
 		if err != nil {
 			return err
 		}

@@ -38,17 +38,36 @@ func (j jobRunner) decide(ctx context.Context, id task.ID, spec task.Spec, store
 	} else if err != nil {
 		return board.JobResult{}, err
 	}
-	if spec.IfMet, err = c.Evaluate(facts); err != nil {
+	var warning string
+	if spec.IfMet, warning, err = c.Evaluate(facts); err != nil {
 		return fail(err)
 	}
 	if !spec.IfMet {
-		return skipping(id, "its condition is false"), nil
+		result := skipping(id, "its condition is false")
+		result.Attempt.Warning = warning
+		return result, nil
 	}
 	data := jsonfields.KeepUnknown[task.Spec](stored.Bytes, spec.Encode())
-	if err = j.term.Write(ctx, coordinator.SetOp(task.Path(id), data, stored.Stat.Version)); isDefinite(err) {
+	ops := []coordinator.Op{coordinator.SetOp(task.Path(id), data, stored.Stat.Version)}
+	if warning != "" {
+		ops = append(ops, createOp(attempts.WarningPath(id), []byte(warning)))
+	}
+	if err = j.term.Write(ctx, ops...); isDefinite(err) {
 		return fail(err)
 	}
 	return board.JobResult{}, err
+}
+
+// conditionWarning returns the warning that decide has stored for a task, or "".
+func (j jobRunner) conditionWarning(ctx context.Context, id task.ID, spec task.Spec) (string, error) {
+	if !spec.IfMet {
+		return "", nil
+	}
+	data, _, err := j.s.Get(ctx, attempts.WarningPath(id))
+	if errors.Is(err, coordinator.ErrNoNode) {
+		return "", nil
+	}
+	return string(data), err
 }
 
 // skipping returns the result that skips a job's task because of the given task.

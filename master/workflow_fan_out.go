@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -47,8 +48,12 @@ func (j jobRunner) fanOut(ctx context.Context, id task.ID, spec task.Spec, store
 		return board.JobResult{}, err
 	}
 	if len(items) == 0 {
+		earlier, err := j.conditionWarning(ctx, id, spec)
+		if err != nil {
+			return board.JobResult{}, err
+		}
 		done := ending(task.StatusDone, "")
-		done.Attempt.Warning = "nothing ran, because the result of " + string(source) + " has no items"
+		done.Attempt.Warning = strings.TrimSuffix("nothing ran, because the result of "+string(source)+" has no items; "+earlier, "; ")
 		return done, nil
 	}
 	shape, values, err := workflow.Pack(items)
@@ -310,7 +315,14 @@ func (j jobRunner) storeArray(ctx context.Context, id task.ID, spec task.Spec, v
 	data := jsonfields.KeepUnknown[task.Spec](old.Bytes, spec.Encode())
 	ops := []coordinator.Op{coordinator.SetOp(task.Path(id), data, old.Stat.Version)}
 	if warning != "" {
-		ops = append(ops, createOp(arrayWarningPath(id), []byte(warning)))
+		switch earlier, err := j.conditionWarning(ctx, id, spec); {
+		case err != nil:
+			return err
+		case earlier != "":
+			ops = append(ops, coordinator.SetOp(attempts.WarningPath(id), []byte(warning+"; "+earlier), coordinator.AnyVersion))
+		default:
+			ops = append(ops, createOp(attempts.WarningPath(id), []byte(warning)))
+		}
 	}
 	return j.term.Write(ctx, ops...)
 }

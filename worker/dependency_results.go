@@ -116,8 +116,16 @@ func (d dependencyReader) writeArray(ctx context.Context, a task.After, id task.
 	return os.WriteFile(name, nil, 0o600)
 }
 
+// readConditionWarning sets a.ifWarning. A failed read does not prevent the start.
+func (a *attempt) readConditionWarning(ctx context.Context) {
+	if a.spec.IfMet && a.unit == nil {
+		data, _, _ := a.tasks.Get(ctx, attempts.WarningPath(a.task))
+		a.ifWarning = string(data)
+	}
+}
+
 // warnAboutInputs adds a warning to the record if a result in $MW_AFTER may be incomplete, or if masking has changed it.
-// It also reports a field of the element's item that the command names but has not received.
+// It also reports a field of the element's item that the command names but has not received, and a doubtful condition.
 func (a *attempt) warnAboutInputs(r *task.Attempt) {
 	if a.partialInput != "" {
 		text := fmt.Sprintf("received the result of %s, which did not succeed, so that result may be incomplete", a.partialInput)
@@ -128,6 +136,9 @@ func (a *attempt) warnAboutInputs(r *task.Attempt) {
 	}
 	if a.literalField != "" {
 		r.Warning = strings.TrimPrefix(r.Warning+"; "+a.literalField, "; ")
+	}
+	if a.ifWarning != "" {
+		r.Warning = strings.TrimPrefix(r.Warning+"; "+a.ifWarning, "; ")
 	}
 }
 

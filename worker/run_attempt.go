@@ -83,6 +83,7 @@ type attempt struct {
 	partialInput task.ID // an unsuccessful task or element that has a result in afterDir
 	omission     string  // the warning about a result that is missing from afterDir
 	literalField string  // the warning about a {name} that an element's item does not replace
+	ifWarning    string  // the master's warning about the step's condition
 
 	counterparts *counterparts // set for an array with a task.EachElement dependency
 
@@ -245,6 +246,7 @@ func (w *Worker) execute(ctx context.Context, a *attempt) (task.Attempt, error) 
 		defer w.dir.outputs.BeginElement(a.output())()
 	}
 	if a.adopted == nil {
+		a.readConditionWarning(ctx)
 		w.beginProgress(a)
 		a.started = time.Now()
 	}

@@ -43,7 +43,7 @@ func equal(a, b any) bool {
 
 // isOrdered applies one of the operators <, <=, > and >=. With asText, the condition asks for text order, as in the
 // test for emptiness `result > ""`.
-func isOrdered(operator string, a, b any, asText bool) (bool, error) {
+func (e *evaluator) isOrdered(operator string, a, b any, asText bool) (bool, error) {
 	x, isX := asNumber(a)
 	y, isY := asNumber(b)
 	textA, isTextA := a.(string)
@@ -57,10 +57,13 @@ func isOrdered(operator string, a, b any, asText bool) (bool, error) {
 		}
 	case isTextA && isTextB && (asText || isYearAndDate(textA, textB) || isYearAndDate(textB, textA)):
 		order = compareTexts(textA, textB)
-	case areVersions(textA, textB) && (isX || isY || !dependsOnSuffix(textA, textB)):
-		return isOrderedVersion(operator, textA, textB)
+	case version().MatchString(textA) && version().MatchString(textB):
+		return e.isOrderedVersion(operator, textA, textB)
 	case isTextA && isTextB && !isX && !isY:
 		order = compareTexts(textA, textB)
+	case isTextA && isTextB && !e.isStrict && !satisfies(operator, strings.Compare(textA, textB)):
+		e.warn("%s %s %s counts as false, because only one side is a number", describe(a), operator, describe(b))
+		return false, nil
 	default:
 		return false, fmt.Errorf("cannot evaluate %s %s %s: compare two numbers, two dates or two words", describe(a), operator, describe(b))
 	}
@@ -84,44 +87,40 @@ func satisfies(operator string, order int) bool {
 // excludes dates such as 2027-01-05.
 var version = lazyregexp.New(`^v?\d+((\.\d+)+([-+]\S+)?|-[A-Za-z]\S*)?$`)
 
-func areVersions(a, b string) bool { return version().MatchString(a) && version().MatchString(b) }
-
-// isOrderedVersion compares two versions as text. It returns an error unless their numeric parts give the same answer.
-// If only a suffix distinguishes the versions, they have no known order: 1.2-rc1 precedes 1.2, but 1.2-1 follows it.
-func isOrderedVersion(operator, a, b string) (bool, error) {
+// isOrderedVersion compares two versions as text. It returns an error if their natural order gives another answer.
+func (e *evaluator) isOrderedVersion(operator, a, b string) (bool, error) {
 	answer := satisfies(operator, strings.Compare(a, b))
-	if answer != satisfies(operator, compareVersions(a, b)) || dependsOnSuffix(a, b) {
+	numbersA, suffixA := versionKeys(a)
+	numbersB, suffixB := versionKeys(b)
+	switch {
+	case numbersA == numbersB && (suffixA == "") != (suffixB == ""): // 1.2-rc1 precedes 1.2, but 1.2-1 follows it.
+		e.warn("%s %s %s is %t in text order, but a suffix can mark an earlier or a later version", describe(a), operator, describe(b), answer)
+	case answer != satisfies(operator, cmp.Or(strings.Compare(numbersA, numbersB), strings.Compare(suffixA, suffixB))):
 		return false, fmt.Errorf(`cannot evaluate %s %s %s: text order is unreliable for these versions; `+
 			`compare their parts, as in int(split(params.version, ".")[1])`, describe(a), operator, describe(b))
 	}
 	return answer, nil
 }
 
-// dependsOnSuffix reports whether only a suffix can order two versions, because their numeric parts are equal.
-func dependsOnSuffix(a, b string) bool {
-	return compareVersions(a, b) == 0 && strings.ContainsAny(a+b, "-+")
+var (
+	digitRun      = lazyregexp.New(`\d+`)
+	trailingZeros = lazyregexp.New(`(\.0+)+$`)
+)
+
+// versionKeys returns the sort keys of a version's numeric parts and of its suffix. A missing part counts as 0.
+func versionKeys(text string) (numbers, suffix string) {
+	if i := strings.IndexAny(text, "-+"); i >= 0 {
+		text, suffix = text[:i], text[i:]
+	}
+	return naturalKey(trailingZeros().ReplaceAllString(strings.TrimPrefix(text, "v"), "")), naturalKey(suffix)
 }
 
-// compareVersions orders two versions by their numeric parts. A missing part counts as 0.
-func compareVersions(a, b string) int {
-	return slices.CompareFunc(versionParts(a), versionParts(b), func(x, y string) int {
-		return cmp.Or(cmp.Compare(len(x), len(y)), strings.Compare(x, y))
+// naturalKey prefixes each run of digits with its length, so that text order compares the runs by value.
+func naturalKey(text string) string {
+	return digitRun().ReplaceAllStringFunc(text, func(digits string) string {
+		digits = strings.TrimLeft(digits, "0")
+		return fmt.Sprintf("%09d%s", len(digits), digits)
 	})
-}
-
-// versionParts returns the numbers before a version's suffix, without leading zeros and without trailing parts that are 0.
-func versionParts(text string) []string {
-	if suffix := strings.IndexAny(text, "-+"); suffix >= 0 {
-		text = text[:suffix]
-	}
-	parts := strings.Split(strings.TrimPrefix(text, "v"), ".")
-	for i, part := range parts {
-		parts[i] = strings.TrimLeft(part, "0")
-	}
-	for len(parts) > 0 && parts[len(parts)-1] == "" {
-		parts = parts[:len(parts)-1]
-	}
-	return parts
 }
 
 var datePrefix = lazyregexp.New(`^\d{4}[-/]\w`)

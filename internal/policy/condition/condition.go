@@ -118,12 +118,22 @@ func Compile(text string) (*Condition, error) {
 
 const usage = `compare the strings params.NAME, steps.NAME.state or steps["NAME"].result, and convert numbers with int() or float()`
 
-// Evaluate returns the condition's value. A missing parameter, step or field is an error.
-func (c *Condition) Evaluate(f Facts) (bool, error) {
+// Evaluate returns the condition's value, and a warning if an operation was doubtful. A missing parameter, step or
+// field is an error.
+func (c *Condition) Evaluate(f Facts) (isTrue bool, warning string, err error) {
 	if err := c.checkNames(f); err != nil {
-		return false, err
+		return false, "", err
 	}
-	return evaluator{c.variables(f)}.truth(c.root)
+	e := evaluator{variables: c.variables(f)}
+	if isTrue, err = e.truth(c.root); err == nil && isTrue && e.warning != "" {
+		// A step must not run because a value is not a number, as with !(result > "1000").
+		e.isStrict = true
+		_, err = e.truth(c.root)
+	}
+	if err != nil {
+		return false, "", err
+	}
+	return isTrue, e.warning, nil
 }
 
 func (c *Condition) checkNames(f Facts) error {

@@ -41,12 +41,7 @@ func TestEvaluate(t *testing.T) {
 		`params.mode matches "a{999}"`:                         "too large",
 		`1 <`:                                                  "unexpected token",
 	} {
-		var value bool
-		c, err := Compile(text)
-		if err == nil {
-			value, err = c.Evaluate(facts)
-		}
-		if got := fmt.Sprint(value, err); !strings.Contains(got, want) {
+		if got := outcome(text, facts); !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %s", text, got, want)
 		}
 	}
@@ -85,14 +80,43 @@ var outcomes = map[string][]string{
 	"is not a weekday": {`scheduled.weekday == "mon"`, `scheduled?.weekday in ["Monday", "sunday"]`},
 }
 
-func evaluate(text string, scheduled time.Time) string {
+// outcome returns a condition's value and error, or its value and warning.
+func outcome(text string, facts Facts) string {
 	c, err := Compile(strings.ReplaceAll(text, "R", "fromJSON(steps.a.result)"))
 	if err != nil {
 		return err.Error()
 	}
-	return fmt.Sprint(c.Evaluate(Facts{
+	isTrue, warning, err := c.Evaluate(facts)
+	if warning != "" {
+		return fmt.Sprint(isTrue, " with a warning")
+	}
+	return fmt.Sprint(isTrue, err)
+}
+
+func evaluate(text string, scheduled time.Time) string {
+	return outcome(text, Facts{
 		Params: map[string]string{"min": "1000"}, Steps: map[string]Step{"a": {"done", sampleResult}}, Scheduled: ScheduledAt(scheduled),
-	}))
+	})
+}
+
+func TestTextThatIsNotANumberNeverRunsAStep(t *testing.T) {
+	for want, texts := range map[string][]string{
+		"false with a warning": {
+			`E > "0"`, `"0" <= E`, `"N/A" < "1000"`, `E > "0" && int(E) < 5`, `E > "0" || false`, `!(E > "0") && false`,
+		},
+		"true with a warning": {`E > "0" || E == ""`, `E > "0" && int(E) < 5 || true`, `!(E > "0") || true`, `!(E > "0" && false)`},
+		"false <nil>":         {`E != "" && E > "0"`},
+		"cannot evaluate": {
+			`E < "1000"`, `"N/A" > "1000"`, `!(E > "1000")`, `(E > "0") == false`, `E > "0" ? false : true`,
+			`E > "0" || !(E > "1")`, `!(E > "0" && E > "1")`, `!(E > "0") && true`, `R.n > E`,
+		},
+	} {
+		for _, text := range texts {
+			if got := evaluate(strings.ReplaceAll(text, "E", `trim(" ")`), time.Time{}); !strings.Contains(got, want) {
+				t.Errorf("%s: got %s, want %s", text, got, want)
+			}
+		}
+	}
 }
 
 func TestConditionIsRightOrFails(t *testing.T) {
@@ -112,11 +136,14 @@ func TestVersionsAreOrderedOnlyIfTextOrderIsRight(t *testing.T) {
 			`"1.2" < "1.2.1"`, `"1.3" > "1.2.9"`, `"2" > "1.10.0"`, `"22.04" <= "22.04.1"`, `"1.2" < "1.3.0-rc1"`,
 			`"1.2.3-1" > "1.2"`, `"17" < "21-ea"`, `"1.2.0" >= "1.2"`, `"1.2.3" < "1.3.0"`, `"v1.2.3" < "v1.3.0"`,
 			`"1.2.0-rc1" < "1.2.0-rc2"`, `"2027.01.05" < "2027.01.10"`, `"1.2.3" <= "1.2.3"`, `"2027" < "2027-W05"`,
-			`"v1.2.0" >= "v1.2"`, `"v1.2-rc1" < "v1.2.0-rc2"`,
+			`"v1.2.0" >= "v1.2"`, `"v1.2-rc1" < "v1.2.0-rc2"`, `"1.2.0-rc9" < "1.3.0-rc10"`, `"1.2.0-beta10" < "1.2.0-rc9"`,
 		},
-		"false <nil>": {`"1.2" >= "1.2.1"`, `"1.3-rc1" < "1.2"`, `"1.2.0" < "1.2"`},
+		"true with a warning":  {`"1.2" < "1.2-rc1"`, `"1.2-rc1" >= "1.2"`, `"1.2.0-1" > "1.2.0"`, `!("1.2.0-rc1" < "1.2.0")`},
+		"false with a warning": {`"1.2.0-rc1" < "1.2.0"`},
+		"false <nil>":          {`"1.2" >= "1.2.1"`, `"1.3-rc1" < "1.2"`, `"1.2.0" < "1.2"`},
 		"cannot evaluate": {
-			`"1.9" < "1.10.0"`, `"1.10.0" < "1.9"`, `"9" < "10.0.1"`, `"1.2" >= "1.2.0"`, `"1.2" < "1.2-rc1"`, `"1.2-rc1" >= "1.2"`,
+			`"1.9" < "1.10.0"`, `"1.10.0" < "1.9"`, `"9" < "10.0.1"`, `"1.2" >= "1.2.0"`,
+			`"1.2.0-rc9" < "1.2.0-rc10"`, `"1.2.0-rc9" > "1.2.0-rc10"`, `"1.2.0-rc.10" >= "1.2.0-rc.9"`,
 			`trim(" ") < "1.2"`, `"N/A" > "1.2"`, `"1,000" < "2"`, `"1.5K" < "2"`, `"-1" < "1.2.1"`, `"2027-01-05" < "20270101"`,
 			`R.n > "1.2.1"`, `"1.9.0" < "1.10.0"`, `"v1.10.0" > "v1.9.0"`, `"v9" < "v10"`,
 			`"v1.2" >= "v1.2.0"`, `"v1.2.3" > "1.2.3"`, `"2027.01.05" < "2027.1.5"`,
@@ -130,7 +157,7 @@ func TestVersionsAreOrderedOnlyIfTextOrderIsRight(t *testing.T) {
 	}
 }
 
-func TestByteOfStringIsOnlyACharacterCode(t *testing.T) {
+func TestByteOfStringIsACharacterCode(t *testing.T) {
 	const result = `{"s": "abc", "u": "axe", "v": "12", "line": "a\n", "encoded": "[70]"}`
 	for want, texts := range map[string][]string{
 		"true <nil>": {
@@ -139,21 +166,19 @@ func TestByteOfStringIsOnlyACharacterCode(t *testing.T) {
 			`R.s[0] != nil`, `(R.gone[0] ?? 32) == 32`, `(R.s[0] ?? 32) == 97`,
 		},
 		"false <nil>": {`R.s[0] != 97`, `R.s[1] == R.u[1]`},
+		"true with a warning": {
+			`0 < R.v[0]`, `R.v[0] < 1000`, `int(R.v[0]) >= 2`, `R.s[0] != 9`, `R.s[1] in ["a", 98]`, `[R.s[0]] == [97]`,
+			`float(R.s[0]) == 97`, `R.v[0] + 1 == 50`, `R.encoded[0] == 91`,
+		},
+		"false with a warning": {`R.v[0] == 1`, `R.encoded[0] == 70`},
 		"is a character code": {
-			`R.s[0] == "a"`, `R.s[0] != "failed"`, `R.s[0] == "97"`, `R.v[0] == 1`, `0 < R.v[0]`, `R.v[0] < 1000`, `int(R.v[0]) >= 2`,
-			`R.s[0] in ["a", 98]`, `[R.s[0]] == ["a"]`, `(R.s[0] ?? "") == "a"`, `R.s[0] startsWith "a"`, `R.s[0] != true`, `R.s[0]`,
+			`R.s[0] == "a"`, `R.s[0] != "failed"`, `R.s[0] == "97"`, `R.s[0] in ["a", "b"]`, `(R.s[0] ?? "") == "a"`, `R.s[0] startsWith "a"`,
 		},
 		"has no field":       {`R.s[3] == 97`, `R.s[-4] == 97`, `R.s[0].x == 1`, `R.s.x == 1`},
-		"decode it with":     {`R.encoded[0] > 50`},
 		"string[int] is und": {`steps.a.result[0] == 123`},
 	} {
 		for _, text := range texts {
-			var value bool
-			c, err := Compile(strings.ReplaceAll(text, "R", "fromJSON(steps.a.result)"))
-			if err == nil {
-				value, err = c.Evaluate(Facts{Steps: map[string]Step{"a": {"done", result}}})
-			}
-			if got := fmt.Sprint(value, err); !strings.Contains(got, want) {
+			if got := outcome(text, Facts{Steps: map[string]Step{"a": {"done", result}}}); !strings.Contains(got, want) {
 				t.Errorf("%s: got %s, want %s", text, got, want)
 			}
 		}

@@ -20,9 +20,15 @@ import (
 // member and builtin can also return a [stringByte].
 type evaluator struct {
 	variables map[string]any
+	isStrict  bool   // the order of a numeric string and other text is unknown, instead of false
+	warning   string // describes the first doubtful operation
 }
 
-func (e evaluator) value(node ast.Node) (any, error) {
+func (e *evaluator) warn(format string, args ...any) {
+	e.warning = cmp.Or(e.warning, "in its condition, "+fmt.Sprintf(format, args...))
+}
+
+func (e *evaluator) value(node ast.Node) (any, error) {
 	switch n := node.(type) {
 	case *ast.NilNode:
 		return nil, nil
@@ -35,7 +41,7 @@ func (e evaluator) value(node ast.Node) (any, error) {
 	case *ast.FloatNode:
 		return n.Value, nil
 	case *ast.IdentifierNode, *ast.MemberNode, *ast.SliceNode, *ast.ChainNode:
-		return withoutByte(e.lookUp(n, false))
+		return e.withoutByte(e.lookUp(n, false))
 	case *ast.ArrayNode:
 		return e.values(n.Nodes)
 	case *ast.MapNode:
@@ -47,7 +53,7 @@ func (e evaluator) value(node ast.Node) (any, error) {
 	case *ast.ConditionalNode:
 		return e.choose(n)
 	case *ast.BuiltinNode:
-		return withoutByte(e.builtin(n))
+		return e.withoutByte(e.builtin(n))
 	case *ast.SequenceNode:
 		all, err := e.values(n.Nodes)
 		if err != nil {
@@ -58,7 +64,7 @@ func (e evaluator) value(node ast.Node) (any, error) {
 	return nil, fmt.Errorf("%.60s is not available in a condition", node)
 }
 
-func (e evaluator) values(nodes []ast.Node) (values []any, err error) {
+func (e *evaluator) values(nodes []ast.Node) (values []any, err error) {
 	values = make([]any, len(nodes))
 	for i, node := range nodes {
 		if values[i], err = e.value(node); err != nil {
@@ -69,7 +75,7 @@ func (e evaluator) values(nodes []ast.Node) (values []any, err error) {
 }
 
 // builtin calls a function. The function int leaves a stringByte unchanged, because it does not parse the digit.
-func (e evaluator) builtin(n *ast.BuiltinNode) (any, error) {
+func (e *evaluator) builtin(n *ast.BuiltinNode) (any, error) {
 	if n.Name == "int" && len(n.Arguments) == 1 {
 		value, err := e.lookUp(n.Arguments[0], false)
 		if _, isByte := value.(stringByte); isByte || err != nil {
@@ -84,7 +90,7 @@ func (e evaluator) builtin(n *ast.BuiltinNode) (any, error) {
 	return call(n.Name, arguments)
 }
 
-func (e evaluator) object(n *ast.MapNode) (any, error) {
+func (e *evaluator) object(n *ast.MapNode) (any, error) {
 	fields := make(map[string]any)
 	for _, node := range n.Pairs {
 		pair := node.(*ast.PairNode)
@@ -98,7 +104,7 @@ func (e evaluator) object(n *ast.MapNode) (any, error) {
 }
 
 // lookUp is like value. If the node is a path that leads nowhere and mayBeMissing is true, it returns nil.
-func (e evaluator) lookUp(node ast.Node, mayBeMissing bool) (any, error) {
+func (e *evaluator) lookUp(node ast.Node, mayBeMissing bool) (any, error) {
 	switch n := node.(type) {
 	case *ast.IdentifierNode:
 		value, ok := e.variables[n.Value]
@@ -125,7 +131,7 @@ func (e evaluator) lookUp(node ast.Node, mayBeMissing bool) (any, error) {
 	return e.value(node)
 }
 
-func (e evaluator) member(n *ast.MemberNode, mayBeMissing bool) (any, error) {
+func (e *evaluator) member(n *ast.MemberNode, mayBeMissing bool) (any, error) {
 	from, err := e.lookUp(n.Node, mayBeMissing)
 	if err != nil || from == nil && mayBeMissing {
 		return nil, err
@@ -151,9 +157,10 @@ func (e evaluator) member(n *ast.MemberNode, mayBeMissing bool) (any, error) {
 		if index >= 0 && index < len(list) {
 			return list[index], nil
 		}
-	case isText && isIndex && isEncodedList(text):
-		return nil, fmt.Errorf("%.80s is the string %s, not a list: decode it with fromJSON", n.Node, describe(text))
 	case isText && isIndex:
+		if isEncodedList(text) {
+			e.warn("%.80s is the string %s, not a list: decode it with fromJSON", n.Node, describe(text))
+		}
 		if index < 0 {
 			index += len(text)
 		}
@@ -169,7 +176,7 @@ func (e evaluator) member(n *ast.MemberNode, mayBeMissing bool) (any, error) {
 	return nil, fmt.Errorf("%.80s has no field %s; if it is optional, write ?. before it or give a default with ??", n.Node, describe(key))
 }
 
-func (e evaluator) slice(n *ast.SliceNode, mayBeMissing bool) (any, error) {
+func (e *evaluator) slice(n *ast.SliceNode, mayBeMissing bool) (any, error) {
 	from, err := e.lookUp(n.Node, mayBeMissing)
 	if err != nil || from == nil && mayBeMissing {
 		return nil, err
@@ -199,7 +206,7 @@ func (e evaluator) slice(n *ast.SliceNode, mayBeMissing bool) (any, error) {
 	return runtime.Slice(from, bounds[0], bounds[1]), nil
 }
 
-func (e evaluator) truth(node ast.Node) (bool, error) {
+func (e *evaluator) truth(node ast.Node) (bool, error) {
 	value, err := e.value(node)
 	isTrue, ok := value.(bool)
 	if err == nil && !ok {
@@ -208,7 +215,7 @@ func (e evaluator) truth(node ast.Node) (bool, error) {
 	return isTrue, err
 }
 
-func (e evaluator) choose(n *ast.ConditionalNode) (any, error) {
+func (e *evaluator) choose(n *ast.ConditionalNode) (any, error) {
 	switch isTrue, err := e.truth(n.Cond); {
 	case err != nil:
 		return nil, err
@@ -218,7 +225,7 @@ func (e evaluator) choose(n *ast.ConditionalNode) (any, error) {
 	return e.value(n.Exp2)
 }
 
-func (e evaluator) unary(n *ast.UnaryNode) (any, error) {
+func (e *evaluator) unary(n *ast.UnaryNode) (any, error) {
 	if n.Operator == "!" || n.Operator == "not" {
 		isTrue, err := e.truth(n.Node)
 		return !isTrue, err
@@ -236,13 +243,19 @@ func isEmptyString(n ast.Node) bool {
 	return ok && literal.Value == ""
 }
 
-func (e evaluator) binary(n *ast.BinaryNode) (any, error) {
+func (e *evaluator) binary(n *ast.BinaryNode) (any, error) {
 	switch n.Operator {
 	case "??":
-		return withoutByte(e.lookUp(n, false))
+		return e.withoutByte(e.lookUp(n, false))
 	case "&&", "and", "||", "or":
 		decisive := n.Operator == "||" || n.Operator == "or"
-		if isTrue, err := e.truth(n.Left); isTrue == decisive || err != nil {
+		isTrue, err := e.truth(n.Left)
+		if err != nil && e.isStrict { // The right side can decide alone.
+			if isTrue, err := e.truth(n.Right); isTrue == decisive && err == nil {
+				return isTrue, nil
+			}
+		}
+		if isTrue == decisive || err != nil {
 			return isTrue, err
 		}
 		return e.truth(n.Right)
@@ -255,7 +268,7 @@ func (e evaluator) binary(n *ast.BinaryNode) (any, error) {
 	case "==", "!=":
 		return equal(left, right) == (n.Operator == "=="), nil
 	case "<", "<=", ">", ">=":
-		return isOrdered(n.Operator, left, right, isEmptyString(n.Left) || isEmptyString(n.Right))
+		return e.isOrdered(n.Operator, left, right, isEmptyString(n.Left) || isEmptyString(n.Right))
 	case "in":
 		return isIn(left, right)
 	case "contains", "startsWith", "endsWith", "matches":
@@ -265,7 +278,7 @@ func (e evaluator) binary(n *ast.BinaryNode) (any, error) {
 }
 
 // operands returns the values on both sides of an operator.
-func (e evaluator) operands(n *ast.BinaryNode) (left, right any, _ error) {
+func (e *evaluator) operands(n *ast.BinaryNode) (left, right any, _ error) {
 	a, err := e.lookUp(n.Left, isNil(n.Right))
 	if err != nil {
 		return nil, nil, err
@@ -274,8 +287,8 @@ func (e evaluator) operands(n *ast.BinaryNode) (left, right any, _ error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	left, errLeft := resolveByte(n.Operator, a, b)
-	right, errRight := resolveByte(n.Operator, b, a)
+	left, errLeft := e.resolveByte(n.Operator, a, b)
+	right, errRight := e.resolveByte(n.Operator, b, a)
 	return left, right, cmp.Or(errLeft, errRight)
 }
 
