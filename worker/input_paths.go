@@ -26,7 +26,6 @@ import (
 var errOtherFile = errors.New("this worker has different content at that path")
 
 // checkInputPaths returns a warning or an error if the command refers to an input by the submitter's path.
-// It reads the worker's file only if that file may not be the submitter's.
 func checkInputPaths(ctx context.Context, a *attempt, inputs blob.Manifest) (warning string, _ error) {
 	command := newCommandText(a.spec)
 	for _, e := range inputs {
@@ -34,16 +33,16 @@ func checkInputPaths(ctx context.Context, a *attempt, inputs blob.Manifest) (war
 		if source == "" || !command.mentions(source) {
 			continue
 		}
+		usesCopy := command.mentions(name) // The submitter's path may then be only a label or a destination.
 		relation, differs := dirid.Unknown, false
 		if a.spec.Image == "" && path.IsAbs(source) {
-			relation, differs = compareWithSource(ctx, a.runAs(), subtree(inputs, name))
+			relation, differs = compareWithSource(ctx, a.runAs(), subtree(inputs, name), command.pathsBelow(source), usesCopy)
 		}
 		problem := fmt.Sprintf("the command uses %.200q, but the uploaded copy is %.100q", source, name)
 		isValue := slices.Contains(a.spec.Inputs.ElementPaths, source)
 		if isValue {
 			problem += " (write {/} instead of {})"
 		}
-		usesCopy := command.mentions(name) // The submitter's path may then be only a label or a destination.
 		switch {
 		case differs && relation == dirid.Other && isValue && !usesCopy:
 			return "", fmt.Errorf("%s: %w", problem, errOtherFile)
@@ -72,7 +71,11 @@ func subtree(m blob.Manifest, name string) blob.Manifest {
 
 // compareWithSource examines the worker's file at the source path of a [subtree]. The differs result is true
 // if that file exists, is not known to be the submitter's file, and lacks the uploaded content.
-func compareWithSource(ctx context.Context, user *account.Account, entries blob.Manifest) (relation dirid.Relation, differs bool) {
+// Only the entries that match a result of [commandText.pathsBelow] count.
+//
+// An unidentified file may be large and on a shared file system, and it never fails the task. Only its size is
+// therefore compared, unless readUnknown is set.
+func compareWithSource(ctx context.Context, user *account.Account, entries blob.Manifest, named []string, readUnknown bool) (relation dirid.Relation, differs bool) {
 	top := entries[0]
 	source := string(top.Source)
 	_ = user.Do(func() error { // If this fails, the command cannot start either.
@@ -80,31 +83,46 @@ func compareWithSource(ctx context.Context, user *account.Account, entries blob.
 			return nil
 		}
 		relation = dirid.Compare(top.SourceID, dirid.OfFile(source))
+		read := relation == dirid.Other || readUnknown
 		differs = relation != dirid.Same && slices.ContainsFunc(entries, func(e blob.Entry) bool {
-			name := source + strings.TrimPrefix(string(e.Path), string(top.Path))
-			return e.Blob != "" && (user.Access(name, unix.R_OK) != nil || !hasContent(ctx, name, e))
+			below := strings.TrimPrefix(string(e.Path), string(top.Path))
+			if e.Blob == "" || !slices.ContainsFunc(named, func(pattern string) bool { return covers(pattern, below) }) {
+				return false
+			}
+			return user.Access(source+below, unix.R_OK) != nil || hasOtherContent(ctx, source+below, e.Blob, read)
 		})
 		return nil
 	})
 	return relation, differs
 }
 
-// hasContent reports whether a file has an entry's content. Like rsync, it trusts an equal size and time.
-func hasContent(ctx context.Context, name string, e blob.Entry) bool {
-	info, err := os.Stat(name)
-	if err != nil || !info.Mode().IsRegular() || info.Size() != e.Blob.Size() {
-		return false
+// covers reports whether a shell pattern matches a file or a directory above it. Both start at the same root.
+func covers(pattern, file string) bool {
+	for file = path.Join("/", file); file != "/"; file = path.Dir(file) {
+		if ok, _ := path.Match(pattern, file); ok || pattern == file {
+			return true
+		}
 	}
-	if e.Nanos != 0 && info.ModTime().Equal(e.ModTime()) {
+	return pattern == "/"
+}
+
+// hasOtherContent reports whether a file is missing or provably differs from a blob. Unless read is set, it compares
+// only the sizes.
+func hasOtherContent(ctx context.Context, name string, want blob.Ref, read bool) bool {
+	info, err := os.Stat(name)
+	if err != nil || !info.Mode().IsRegular() || info.Size() != want.Size() {
 		return true
+	}
+	if !read {
+		return false
 	}
 	f, err := os.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return false
 	}
 	defer f.Close()
-	ref, err := blob.Hash(&blob.CountingReader{Context: ctx, Reader: f})
-	return err == nil && ref == e.Blob
+	got, err := blob.Hash(&blob.CountingReader{Context: ctx, Reader: f})
+	return err == nil && got != want
 }
 
 // A commandText is a command with its variables expanded and its quotes removed, for finding paths in it.
@@ -119,8 +137,12 @@ func newCommandText(spec task.Spec) commandText {
 	return commandText(line + " " + strings.Join(spec.Argv, " "))
 }
 
-// mentions reports whether the command names a path or a file below it, except as the target of ">".
-func (c commandText) mentions(name string) bool {
+// mentions reports whether the command names a path or a file below it.
+func (c commandText) mentions(name string) bool { return len(c.pathsBelow(name)) > 0 }
+
+// pathsBelow returns the files that the command names at or below a path, with "/" in place of that path. It omits the
+// target of ">" and the argument of basename, because the command does not read them.
+func (c commandText) pathsBelow(name string) (below []string) {
 	name = strings.TrimRight(name, "/")
 	text := " " + string(c) + " "
 	for from := 1; name != ""; {
@@ -131,10 +153,13 @@ func (c commandText) mentions(name string) bool {
 		before, after := strings.TrimSuffix(text[:from+i], "./"), text[from+i+len(name)]
 		startsWord := strings.IndexByte(wordSeparators, before[len(before)-1]) >= 0
 		endsWord := strings.IndexByte(wordSeparators+"/", after) >= 0
-		if startsWord && endsWord && !strings.HasSuffix(strings.TrimRight(before, " "), ">") {
-			return true
+		before = strings.TrimSuffix(strings.TrimRight(before, " "), " --")
+		previousWord := before[strings.LastIndexAny(before, wordSeparators)+1:]
+		if startsWord && endsWord && !strings.HasSuffix(before, ">") && previousWord != "basename" {
+			rest := text[from+i+len(name):]
+			below = append(below, path.Join("/", rest[:strings.IndexAny(rest, wordSeparators)]))
 		}
 		from += i + 1
 	}
-	return false
+	return below
 }

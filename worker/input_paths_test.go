@@ -1,11 +1,13 @@
 package worker
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/mwqueue/mw/internal/data/blob"
 	"github.com/mwqueue/mw/internal/sys/dirid"
@@ -50,7 +52,8 @@ func TestOnlyAnotherHostsDifferentFileFailsAnElement(t *testing.T) {
 		{"changed after the upload", here, "old", false, false},
 		{"equal copy on another host", elsewhere, "live", false, false},
 		{"different file on another host", elsewhere, "mine", true, isIdentifiable},
-		{"unidentified file", "", "mine", true, false},
+		{"unidentified file of another size", "", "other", true, false},
+		{"unidentified file, which is not read", "", "mine", false, false},
 	}
 	for _, tt := range tests {
 		a := &attempt{spec: task.Spec{Argv: []string{"cat", source}, Inputs: &task.Inputs{ElementPaths: []string{source}}}}
@@ -62,5 +65,63 @@ func TestOnlyAnotherHostsDifferentFileFailsAnElement(t *testing.T) {
 		if text == "" || errors.Is(err, errOtherFile) != tt.fails || strings.Contains(text, errOtherFile.Error()) != tt.differs {
 			t.Errorf("%s: message %q, error %v", tt.name, text, err)
 		}
+	}
+}
+
+func TestElementFailsOnlyIfANamedFileHasOtherContent(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	const elsewhere = "local 0 0 0 0,local 0 0 0 0"
+	if dirid.Compare(dirid.OfFile(dir), elsewhere) != dirid.Other {
+		t.Skip("the file system does not identify its files")
+	}
+	inputs := blob.Manifest{{Path: "data", Source: blob.Name(dir), SourceID: elsewhere}}
+	for _, f := range []struct{ name, uploaded string }{{"equal.txt", "live"}, {"other.csv", "mine"}} {
+		name := filepath.Join(dir, f.name)
+		if err := os.WriteFile(name, []byte("live"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Chtimes(name, time.Time{}, time.Unix(1e9, 123456789)); err != nil {
+			t.Fatal(err)
+		}
+		info, err := os.Stat(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		e := blob.NewEntry("data/"+f.name, info) // The size and the time are equal in both cases.
+		e.Blob = blob.Sum([]byte(f.uploaded))
+		inputs = append(inputs, e)
+	}
+	fails := func(ctx context.Context, line string) bool {
+		spec := task.Spec{Shell: line, Env: map[string]string{"D": dir}, Inputs: &task.Inputs{ElementPaths: []string{dir}}}
+		_, err := checkInputPaths(ctx, &attempt{spec: spec}, inputs)
+		return errors.Is(err, errOtherFile)
+	}
+	check := func(when string) {
+		for line, want := range map[string]bool{
+			`grep -r x "$D"`:                  true,
+			`cat "$D"/other.csv`:              true,
+			`cat "$D"/*.csv`:                  true,
+			`cat "$D"/equal.txt $D/other.csv`: true,
+			`du "$D"/ > $(basename "$D").out`: true,
+			`cat "$D"/equal.txt`:              false,
+			`cat "$D"/*.txt`:                  false,
+			`cat $(basename "$D")/other.csv`:  false,
+		} {
+			if got := fails(t.Context(), line); got != want {
+				t.Errorf("%s: %s fails = %t, want %t", when, line, got, want)
+			}
+		}
+	}
+	check("equal times")
+	inputs[1].Nanos, inputs[2].Nanos = 0, 0
+	check("different times")
+
+	stopped, cancel := context.WithCancel(t.Context())
+	cancel()
+	if fails(stopped, `cat "$D"/equal.txt`) {
+		t.Error("an interrupted comparison counts as a difference")
 	}
 }
