@@ -14,7 +14,6 @@ import (
 	"github.com/mwqueue/mw/internal/record/bulk"
 	"github.com/mwqueue/mw/internal/record/keylimit"
 	"github.com/mwqueue/mw/internal/security/formerowner"
-	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master/board"
@@ -77,18 +76,20 @@ func (r reader) answerAll(ctx context.Context, questions []board.Question, answe
 
 // withHolders applies [setHolders] to the given results, and returns them.
 func (r reader) withHolders(ctx context.Context, results []readResult) []readResult {
-	setHolders(ctx, r.s, results, func(result *readResult) *board.Answer { return &result.answer })
+	setHolders(ctx, r.s, results, func(result *readResult) (board.Unit, *board.Answer) { return result.question.Unit, &result.answer })
 	return results
 }
 
 // setHolders sets [board.Answer].Holder in the answers that need it. If the read fails, those answers become errors.
-func setHolders[T any](ctx context.Context, s *coordinator.Session, all []T, answerOf func(*T) *board.Answer) {
+func setHolders[T any](ctx context.Context, s *coordinator.Session, all []T, answerOf func(*T) (board.Unit, *board.Answer)) {
 	var answers []*board.Answer
+	var origins []formerowner.Origin
 	var owners []string
 	for i := range all {
-		a := answerOf(&all[i])
+		u, a := answerOf(&all[i])
 		if (a.Spec.OrderKey != "" || a.Spec.Singleton) && task.CheckOwner(a.Spec.Owner) == nil {
 			answers, owners = append(answers, a), append(owners, a.Spec.Owner)
+			origins = append(origins, formerowner.OriginOf(u.ID(), &a.Spec))
 		}
 	}
 	if len(answers) == 0 {
@@ -96,11 +97,11 @@ func setHolders[T any](ctx context.Context, s *coordinator.Session, all []T, ans
 	}
 	slices.Sort(owners)
 	removals, err := formerowner.ReadEach(ctx, s, slices.Compact(owners))
-	for _, a := range answers {
+	for i, a := range answers {
 		if err != nil {
 			*a = board.Answer{Err: err}
 		} else {
-			a.Holder = removals[a.Spec.Owner].HolderOfTask(a.Spec.Owner, a.Submitted, seal.TokenOf(a.Spec.Seal))
+			a.Holder = removals[a.Spec.Owner].HolderOfTask(a.Spec.Owner, a.Submitted, origins[i])
 		}
 	}
 }

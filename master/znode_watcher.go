@@ -87,7 +87,7 @@ func tasksRead(all map[string]coordinator.Got) []board.ReadTask {
 
 // withHolders applies [setHolders] to new tasks. It omits the tasks for which that fails, so they are read again.
 func (f *watcher) withHolders(ctx context.Context, read []board.ReadTask) []board.ReadTask {
-	setHolders(ctx, f.s, read, func(t *board.ReadTask) *board.Answer { return &t.Answer })
+	setHolders(ctx, f.s, read, func(t *board.ReadTask) (board.Unit, *board.Answer) { return t.Unit, &t.Answer })
 	return slices.DeleteFunc(read, func(t board.ReadTask) bool { return t.Answer.Err != nil })
 }
 

@@ -62,7 +62,7 @@ func omittedFrom(ctx context.Context, s *coordinator.Session, q Query) (p predec
 }
 
 func (p predecessors) own(t Task) bool {
-	return len(p.removals) > 0 && t.Spec.Owner == p.name && p.removals.HasTask(t.Submitted, seal.TokenOf(t.Spec.Seal))
+	return len(p.removals) > 0 && t.Spec.Owner == p.name && p.removals.HasTask(t.Submitted, formerowner.OriginOf(t.ID, &t.Spec))
 }
 
 // A removalCache holds the removals that one submit has read, by owner name.
@@ -87,7 +87,7 @@ func (c *Client) keepRemovedOwner(ctx context.Context, copied task.Spec, cache r
 	if err != nil {
 		return copied, false, err
 	}
-	if token, isRemoved = removals.TokenForCopy(submitted, token); !isRemoved {
+	if token, isRemoved = removals.TokenForCopy(submitted, formerowner.Origin{Token: token}); !isRemoved {
 		return copied, false, nil
 	}
 	key, err := c.ensureSealKey(ctx)
@@ -115,7 +115,9 @@ func (c *Client) keepWorkflowOwner(ctx context.Context, spec task.Spec) (task.Sp
 	if len(runs) == 0 {
 		return spec, unknownOwnerError(spec.RetryOf, spec.Owner)
 	}
-	if token, isRemoved := removals.TokenForCopy(runs[0].Submitted, seal.TokenOf(anySeal(runs[0].Spec))); isRemoved {
+	origin := formerowner.OriginOf(runs[0].ID, &runs[0].Spec)
+	origin.Token = seal.TokenOf(anySeal(runs[0].Spec))
+	if token, isRemoved := removals.TokenForCopy(runs[0].Submitted, origin); isRemoved {
 		spec.Seal = seal.Unsigned(token)
 	}
 	return spec, nil

@@ -17,6 +17,7 @@ import (
 	"github.com/mwqueue/mw/internal/security/formerowner"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/accounts"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/worker/account"
 )
 
@@ -58,7 +59,12 @@ func (t *userTable) holderOf(ctx context.Context, a *attempt) (string, error) {
 		return "", err
 	}
 	t.removals.Store(a.owner, removals)
-	return removals.Holder(a.owner, seal.TokenOf(a.spec.Seal)), nil
+	origin := formerowner.OriginOf(a.task, &a.spec)
+	if len(removals) == 0 || origin.Token != (seal.TokenID{}) {
+		return removals.Holder(a.owner, origin.Token), nil
+	}
+	got := taskstore.Stats(ctx, a.session, a.task)[0]
+	return removals.HolderOfTask(a.owner, got.Stat.Ctime, origin), got.Err
 }
 
 // allocatedID returns the Unix ID that the cluster has allocated to a holder of an owner's name.

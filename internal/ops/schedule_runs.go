@@ -13,7 +13,6 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/caller"
 	"github.com/mwqueue/mw/internal/security/formerowner"
-	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/pastruns"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -147,7 +146,7 @@ type runSearch struct {
 func (r *runSearch) listed(ctx context.Context) iter.Seq2[Task, error] {
 	return func(yield func(Task, error) bool) {
 		for t, err := range ScheduleRuns(ctx, r.d, r.schedule, caller.From(ctx).Verified) {
-			isForeign := err == nil && t.Spec.Owner != "" && r.removals.HasTask(t.Submitted, seal.TokenOf(t.Spec.Seal))
+			isForeign := err == nil && t.Spec.Owner != "" && r.removals.HasTask(t.Submitted, formerowner.OriginOf(t.ID, &t.Spec))
 			if !isForeign && !yield(t, err) {
 				return
 			}

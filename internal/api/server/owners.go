@@ -14,7 +14,7 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/security/auth"
-	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/security/formerowner"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -114,7 +114,7 @@ func (c *call) ownTasks(ctx context.Context, ids []task.ID, refuse func(task.ID,
 				refuse(id, fmt.Errorf("%s: %w", id, submit.ErrNoTask))
 			case !c.caller.Owns(t.Spec.Owner):
 				refuse(id, c.notOwner(string(id), t.Spec.Owner))
-			case !c.grant.OwnsTask(t.Spec.Owner, t.Submitted, seal.TokenOf(t.Spec.Seal)):
+			case !c.grant.OwnsTask(t.Spec.Owner, t.Submitted, formerowner.OriginOf(t.ID, &t.Spec)):
 				refuse(id, fmt.Errorf("%w: %s belongs to a removed owner who was also named %s, so this operation requires the role admin",
 					api.ErrForbidden, id, t.Spec.Owner))
 			default:
@@ -133,13 +133,13 @@ func (c *call) notOwner(what, owner string) error {
 }
 
 // mayRead reports whether the caller may read the private data of a task; see [auth.Grant.OwnsTask].
-func (c *call) mayRead(owner string, submitted time.Time, token seal.TokenID) bool {
-	return c.caller.Role.Includes(auth.User) && c.grant.OwnsTask(owner, submitted, token)
+func (c *call) mayRead(owner string, submitted time.Time, origin formerowner.Origin) bool {
+	return c.caller.Role.Includes(auth.User) && c.grant.OwnsTask(owner, submitted, origin)
 }
 
 // mayReadSpec is like mayRead, given the task's spec.
-func (c *call) mayReadSpec(spec *task.Spec, submitted time.Time) bool {
-	return c.mayRead(spec.Owner, submitted, seal.TokenOf(spec.Seal))
+func (c *call) mayReadSpec(id task.ID, spec *task.Spec, submitted time.Time) bool {
+	return c.mayRead(spec.Owner, submitted, formerowner.OriginOf(id, spec))
 }
 
 // mayReadOwner reports whether the caller may read the private data of the present owner with the given name.
@@ -179,7 +179,7 @@ func publicAttempt(a task.Attempt) task.Attempt {
 
 // redactTask returns the part of a task that the caller may read.
 func (c *call) redactTask(t ops.Task) ops.Task {
-	if c.mayReadSpec(&t.Spec, t.Submitted) {
+	if c.mayReadSpec(t.ID, &t.Spec, t.Submitted) {
 		return t
 	}
 	t.Spec, t.Last = publicSpec(t.Spec), publicAttempt(t.Last)
@@ -210,7 +210,7 @@ func (c *call) redactDetails(d ops.Details) ops.Details {
 	if d.HookDetails != nil {
 		d.HookDetails = new(c.redactDetails(*d.HookDetails))
 	}
-	if !c.mayReadSpec(&d.Spec, d.Submitted) {
+	if !c.mayReadSpec(d.ID, &d.Spec, d.Submitted) {
 		d.Task, d.CanRetry = c.redactTask(d.Task), false
 		for i := range d.Runs {
 			d.Runs[i].Attempt = publicAttempt(d.Runs[i].Attempt)
@@ -244,7 +244,7 @@ func (c *call) outcome(ctx context.Context, r submit.Result) (api.Outcome, error
 		if err != nil {
 			return api.Outcome{}, err
 		}
-		if len(tasks) == 0 || !c.mayReadSpec(&tasks[0].Spec, tasks[0].Submitted) {
+		if len(tasks) == 0 || !c.mayReadSpec(tasks[0].ID, &tasks[0].Spec, tasks[0].Submitted) {
 			r.Last = publicAttempt(r.Last)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/internal/policy/retries"
 	"github.com/mwqueue/mw/internal/record/secret"
 	"github.com/mwqueue/mw/internal/security/auth"
+	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -291,4 +292,53 @@ func TestResumedWorkflowStaysWithRemovedOwner(t *testing.T) {
 			f.expect(200, "private", "bob", "GET "+path(resume(run(nil))), "")
 		})
 	}
+}
+
+// A task that names no token stays with the removed owner if it derives from a task that is older than the removal.
+func TestTasksWithoutTokenStayWithRemovedOwner(t *testing.T) {
+	t.Parallel()
+	f, ctx := newFixture(t), t.Context()
+	path := func(id task.ID) string { return "/v1/tasks/" + id.Short() }
+	direct := must(submit.Open(submit.Config{Coordinator: f.queue.Coordinator(), Owner: "bob"}))
+	defer direct.Close()
+	runUnsealed := func() task.ID {
+		id := must(direct.Submit(ctx, task.Spec{Handler: "fail", Env: map[string]string{"V": "private"}})).ID()
+		f.expect(200, `"state":"failed"`, "admin", "GET "+path(id)+"?wait=1m", "")
+		return id
+	}
+	retry := func(id task.ID) task.ID {
+		f.expect(201, "", "admin", "POST "+path(id)+"/retry", "")
+		id = must(f.client("admin").Describe(ctx, id, ops.Lookups{Retry: true})).RetriedAs
+		f.expect(200, `"state":"failed"`, "admin", "GET "+path(id)+"?wait=1m", "")
+		return id
+	}
+	w := f.register(`{"name":"r","handlers":["remote"],"ttl":"1h"}`)
+	f.run("bob", `{"handler":"echo"}`) // This creates the seal key.
+	unsealed := runUnsealed()
+	f.expect(204, "", "bob", "PUT /v1/secrets/DB", `{"value":"old password"}`)
+	must(direct.Submit(ctx, must(new(seal.KeyCache).Get(ctx, must(f.server.tokens.Sessions.Session(ctx)))).Seal(task.Spec{ // as mw 1.1.0 seals a task
+		Handler: "remote", Owner: "bob",
+		OnSuccess: &task.Spec{Shell: `echo "$DB" | grep -q new`, Secrets: map[string]string{"DB": "DB"}},
+	}, nil, seal.TokenID{})))
+	running := w.next()
+
+	f.reuseName("bob")
+	f.expect(204, "", "bob", "PUT /v1/secrets/DB", `{"value":"new password"}`)
+
+	w.report(running, `"outcome":"done"`)
+	var hook task.ID
+	f.await("the hook", func() bool {
+		hook = must(f.client("admin").Describe(ctx, running.Task, ops.Lookups{})).Hook
+		return hook != ""
+	})
+	f.expect(200, "owner bob was removed", "admin", "GET "+path(hook)+"?wait=1m", "")
+
+	first := retry(unsealed)
+	for _, id := range []task.ID{hook, first, retry(first)} {
+		if r := f.expect(200, "", "bob", "GET "+path(id), ""); strings.Contains(r.text, `"private"`) {
+			t.Errorf("the new owner reads %s", r.text)
+		}
+		f.expect(403, "removed owner", "bob", "POST "+path(id)+"/cancel-requests", "")
+	}
+	f.expect(200, `"private"`, "bob", "GET "+path(retry(runUnsealed())), "")
 }

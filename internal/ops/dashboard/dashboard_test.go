@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/security/formerowner"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -19,9 +19,9 @@ import (
 
 var start = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 
-func second(n int) time.Time                          { return start.Add(time.Duration(n) * time.Second) }
-func id(n int) task.ID                                { return task.Seq(n).TaskID() }
-func everything(string, time.Time, seal.TokenID) bool { return true }
+func second(n int) time.Time                                { return start.Add(time.Duration(n) * time.Second) }
+func id(n int) task.ID                                      { return task.Seq(n).TaskID() }
+func everything(string, time.Time, formerowner.Origin) bool { return true }
 
 const w1, w2 = "w1-0a0a0a0a", "w2-0b0b0b0b"
 
@@ -93,7 +93,7 @@ func TestSearch(t *testing.T) {
 		{Filter{Cursor: id(3), Limit: 2}, "", "2 1 next 1"},
 		{Filter{Cursor: id(2), Limit: 2}, "", "1 0"},
 	} {
-		r := x.search(tt.filter, func(owner string, _ time.Time, _ seal.TokenID) bool { return owner == tt.reader }, second(10))
+		r := x.search(tt.filter, func(owner string, _ time.Time, _ formerowner.Origin) bool { return owner == tt.reader }, second(10))
 		var got []string
 		for _, row := range r.Tasks {
 			got = append(got, row.ID.Short())

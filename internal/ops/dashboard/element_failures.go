@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/security/formerowner"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -25,6 +25,7 @@ type ElementFailure struct {
 
 	owner, how string
 	submitted  time.Time
+	origin     formerowner.Origin
 }
 
 // arrayFailures holds the failed attempts of one array's elements.
@@ -82,7 +83,7 @@ func newArrayFailures(row TaskRow, shape task.Array, attempts []submit.Element) 
 		if len(w.newest) < maxElementFailures {
 			w.newest = append(w.newest, ElementFailure{
 				ID: row.ID.Short() + "." + strconv.Itoa(shape.Number(e.Position)), Name: row.Name, Ended: e.Ended.UTC(),
-				Error: shorten(ops.Cause(e.Attempt)), owner: row.Owner, submitted: row.Submitted, how: e.How(),
+				Error: shorten(ops.Cause(e.Attempt)), owner: row.Owner, submitted: row.Submitted, origin: row.origin, how: e.How(),
 			})
 		}
 	}
@@ -101,7 +102,7 @@ func newestFailures(arrays []arrayFailures, worker string, mayRead MayRead) (new
 	slices.SortFunc(newest, func(a, b ElementFailure) int { return cmp.Or(b.Ended.Compare(a.Ended), cmp.Compare(a.ID, b.ID)) })
 	newest = page(newest, 0, maxElementFailures)
 	for i, e := range newest {
-		if !mayRead(e.owner, e.submitted, seal.TokenID{}) {
+		if !mayRead(e.owner, e.submitted, e.origin) {
 			newest[i].Error = e.how
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/security/formerowner"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -60,6 +61,8 @@ type TaskRow struct {
 	Part      float64           `json:"part,omitempty" doc:"The progress that a running task has reported, from 0 to 1."`
 
 	DisplayState string `json:"display_state" doc:"The word to display. It equals the state, except that a scheduled task can be suspended, and a running task can be disconnected."`
+
+	origin formerowner.Origin
 }
 
 // A SearchResult is one page of the tasks that match a filter.
@@ -216,7 +219,7 @@ func (e *entry) errorFor(mayRead MayRead) string {
 	switch {
 	case e.array != nil && e.array.counts.Failures() > 0:
 		return ops.ElementsCause(&e.array.counts)
-	case e.cause != "" && mayRead(e.owner, e.submitted.time(), e.token):
+	case e.cause != "" && mayRead(e.owner, e.submitted.time(), e.origin):
 		return e.cause
 	}
 	return e.how
@@ -227,7 +230,7 @@ func (x *index) row(e *entry, mayRead MayRead, now millis) TaskRow {
 	r := TaskRow{
 		ID: e.id, Kind: e.kind, Name: e.name, Command: e.command, Owner: e.owner, Queue: e.queue, Labels: e.labels,
 		Worker: last.worker, Attempts: last.number, Submitted: e.submitted.time(), Ended: e.ended.time(),
-		Error: e.errorFor(mayRead), RetriedAs: x.retriedAs[e.id], StepOf: e.stepOf, Schedule: e.schedule,
+		Error: e.errorFor(mayRead), RetriedAs: x.retriedAs[e.id], StepOf: e.stepOf, Schedule: e.schedule, origin: e.origin,
 	}
 	r.DisplayState, r.Group = x.stateOf(e, now)
 	r.State = listedState(r.DisplayState)

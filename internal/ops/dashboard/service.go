@@ -28,7 +28,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
-	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/security/formerowner"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -76,10 +76,10 @@ func (s *Service) Close() {
 	s.wg.Wait()
 }
 
-// MayRead reports whether the caller may read the private data of a task. The submitting token is zero if it is unknown.
-type MayRead func(owner string, submitted time.Time, token seal.TokenID) bool
+// MayRead reports whether the caller may read the private data of a task.
+type MayRead func(owner string, submitted time.Time, origin formerowner.Origin) bool
 
-func nobody(string, time.Time, seal.TokenID) bool { return false }
+func nobody(string, time.Time, formerowner.Origin) bool { return false }
 
 // Coverage states how much of the queue a response covers.
 type Coverage struct {

@@ -63,6 +63,6 @@ func (g *Grant) Holder() string { return g.removals.Holder(g.Owner, g.ID) }
 func (g *Grant) HasPredecessor() bool { return len(g.removals) > 0 }
 
 // OwnsTask is like [Token.Owns], but excludes the tasks of removed owners with the same name; see [formerowner.History.HasTask].
-func (g *Grant) OwnsTask(owner string, submitted time.Time, token seal.TokenID) bool {
-	return g.Role == Admin || g.Owns(owner) && !g.removals.HasTask(submitted, token)
+func (g *Grant) OwnsTask(owner string, submitted time.Time, origin formerowner.Origin) bool {
+	return g.Role == Admin || g.Owns(owner) && !g.removals.HasTask(submitted, origin)
 }

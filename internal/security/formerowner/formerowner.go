@@ -15,6 +15,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/task"
 )
 
 const (
@@ -25,14 +26,41 @@ const (
 
 // A Record states that an owner was removed. A later owner with the same name is another person.
 type Record struct {
-	Time   time.Time `json:"-"`                // when the record was created, by the servers' clock
-	Tokens []string  `json:"tokens,omitempty"` // the IDs of the owner's tokens
+	Time     time.Time `json:"-"`                   // when the record was created, by the servers' clock
+	Tokens   []string  `json:"tokens,omitempty"`    // the IDs of the owner's tokens
+	NextTask *task.Seq `json:"next_task,omitempty"` // the number of the first task after the removal, if known
 
 	standIn seal.TokenID // see [History.TokenForCopy]
 }
 
 // A History lists the removed owners of one name, oldest first.
 type History []Record
+
+// An Origin holds the facts that tie a task to its owner, apart from the submit time. The zero value has no facts.
+type Origin struct {
+	Token seal.TokenID // zero if the task has no seal, if the seal names no token, or if the history has shortened the spec
+
+	number task.Seq // of the task itself
+	source task.Seq // of the oldest task that the task derives from, or else of the task itself
+}
+
+// OriginOf returns the origin of a task. A hook, a retry and a step derive from an older task with the same owner.
+func OriginOf(id task.ID, spec *task.Spec) Origin {
+	n, _ := id.Seq()
+	o := Origin{Token: seal.TokenOf(spec.Seal), number: n, source: n}
+	for _, from := range [...]task.ID{spec.HookOf, spec.RetryOf, spec.RetryRoot, spec.StepOf} {
+		if n, ok := from.Seq(); ok && n.Compare(o.source) < 0 {
+			o.source = n
+		}
+	}
+	return o
+}
+
+// spans reports whether the removal happened between the task's source and the task. Unlike a comparison with the
+// source alone, this stays false for much later tasks, whose numbers have wrapped around.
+func (o Origin) spans(r Record) bool {
+	return r.NextTask != nil && o.source.Compare(*r.NextTask) < 0 && r.NextTask.Compare(o.number) <= 0
+}
 
 func pathOf(name string, n int) string {
 	return dir + "/" + prefix + name + ":" + strconv.Itoa(n)
@@ -102,7 +130,13 @@ func Add(ctx context.Context, s *coordinator.Session, name string, tokens []stri
 	if len(earlier) > 0 && len(tokens) == 0 {
 		return nil
 	}
-	data, _ := json.Marshal(Record{Tokens: tokens}) // A record always encodes.
+	r := Record{Tokens: tokens}
+	if data, stat, err := s.Get(ctx, task.TasksPath); err == nil {
+		r.NextTask = new(task.NextTaskSeq(data, stat.Cversion, stat.NumChildren))
+	} else if !errors.Is(err, coordinator.ErrNoNode) {
+		return fmt.Errorf("read the task counter: %w", err)
+	}
+	data, _ := json.Marshal(r) // A record always encodes.
 	if _, err = s.Create(ctx, dir, nil, coordinator.Persistent); err == nil || errors.Is(err, coordinator.ErrNodeExists) {
 		_, err = s.Create(ctx, pathOf(name, len(earlier)+1), data, coordinator.Persistent)
 	}
@@ -113,9 +147,9 @@ func Add(ctx context.Context, s *coordinator.Session, name string, tokens []stri
 }
 
 // HasTask reports whether a task with the owners' name belongs to a removed owner. Such a task was submitted before the
-// last removal, or with a removed token, as a hook is. The token is zero if it is unknown.
-func (all History) HasTask(submitted time.Time, token seal.TokenID) bool {
-	return len(all) > 0 && all.predecessorsOf(submitted, token) < len(all)
+// last removal, or with a removed token, or it names no token and derives from a task that was submitted before the removal.
+func (all History) HasTask(submitted time.Time, o Origin) bool {
+	return len(all) > 0 && all.predecessorsOf(submitted, o) < len(all)
 }
 
 // Lists reports whether a record has the token, or has it as its stand-in ID.
@@ -127,11 +161,12 @@ func (all History) index(token string) int {
 }
 
 // predecessorsOf counts the owners who were removed before the owner of a task.
-func (all History) predecessorsOf(submitted time.Time, token seal.TokenID) int {
-	if i := all.index(token.String()); i >= 0 {
+func (all History) predecessorsOf(submitted time.Time, o Origin) int {
+	if i := all.index(o.Token.String()); i >= 0 {
 		return i
 	}
-	if i := slices.IndexFunc(all, func(r Record) bool { return submitted.Before(r.Time) }); i >= 0 {
+	hasToken := o.Token != seal.TokenID{}
+	if i := slices.IndexFunc(all, func(r Record) bool { return submitted.Before(r.Time) || !hasToken && o.spans(r) }); i >= 0 {
 		return i
 	}
 	return len(all)
@@ -147,8 +182,8 @@ func (all History) Holder(name string, token seal.TokenID) string {
 }
 
 // HolderOfTask is like [History.Holder], for the owner of a task. A later removal does not change the result.
-func (all History) HolderOfTask(name string, submitted time.Time, token seal.TokenID) string {
-	return holder(name, all.predecessorsOf(submitted, token))
+func (all History) HolderOfTask(name string, submitted time.Time, o Origin) string {
+	return holder(name, all.predecessorsOf(submitted, o))
 }
 
 func holder(name string, predecessors int) string {
@@ -161,12 +196,12 @@ func holder(name string, predecessors int) string {
 // TokenForCopy returns a token ID that keeps a new copy of a task with the task's removed owner. The result is false
 // if the owner has not been removed. A record does not list tokens that were revoked long before the removal, so each
 // record also has a stand-in ID, which belongs to no token.
-func (all History) TokenForCopy(submitted time.Time, token seal.TokenID) (seal.TokenID, bool) {
-	switch i := all.predecessorsOf(submitted, token); {
+func (all History) TokenForCopy(submitted time.Time, o Origin) (seal.TokenID, bool) {
+	switch i := all.predecessorsOf(submitted, o); {
 	case i == len(all):
-		return token, false
-	case all.Lists(token):
-		return token, true
+		return o.Token, false
+	case all.Lists(o.Token):
+		return o.Token, true
 	default:
 		return all[i].standIn, true
 	}

@@ -75,7 +75,7 @@ func hasRemovedOwner(ctx context.Context, s *coordinator.Session, id task.ID, sp
 	if got.Err != nil && !errors.Is(got.Err, coordinator.ErrNoNode) { // A deleted task has the zero time, and gets no private secret.
 		return false, got.Err
 	}
-	return removals.HasTask(got.Stat.Ctime, seal.TokenOf(spec.Seal)), nil
+	return removals.HasTask(got.Stat.Ctime, formerowner.OriginOf(id, &spec)), nil
 }
 
 // A missingSecretError holds the name of a shared secret that does not exist.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/formerowner"
-	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/task"
 )
@@ -77,7 +76,7 @@ func update(ctx context.Context, s *coordinator.Session, term *coordinator.Term,
 	}
 	for _, f := range runs {
 		spec, _ := f.Known()
-		isOwn := spec.Owner == owner && !removals.HasTask(f.Submitted, seal.TokenOf(spec.Seal))
+		isOwn := spec.Owner == owner && !removals.HasTask(f.Submitted, formerowner.OriginOf(f.ID, &spec))
 		if isOwn || spec.Owner == "" || owner == "" {
 			ledger = ledger.With(schedule, NewRun(f.ID, &spec, f.Status))
 		}
