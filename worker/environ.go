@@ -15,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/record/gnuenv"
+	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
 	"golang.org/x/sys/unix"
@@ -59,6 +60,9 @@ func environ(base []string, a *attempt, dir string, deadline time.Time) []string
 	}
 	env = append(env, a.exported...)
 	env = appendVariables(appendVariables(env, a.spec.Env), a.secrets)
+	if a.unit != nil {
+		env = append(env, exportedItemVariables(a.exported)...)
+	}
 	if a.trace != nil {
 		env = append(env, "TRACEPARENT="+a.trace.Traceparent())
 	}
@@ -106,6 +110,17 @@ func environ(base []string, a *attempt, dir string, deadline time.Time) []string
 		"MW_ATTEMPT="+strconv.Itoa(a.ordinal()), "MW_FENCE="+strconv.FormatInt(a.fence, 10), "MW_QUEUE="+a.spec.QueueName(),
 		"MW_RESULT="+a.result, "MW_TASK_ID="+string(a.task), "MW_WORKER="+a.instance, "PWD="+dir,
 	)))
+}
+
+// exportedItemVariables returns the exported entries that override an element's item variables. A client exports
+// such a variable only by name, so the entries are never inherited from the element that submitted the task.
+func exportedItemVariables(exported []string) (entries []string) {
+	for _, entry := range exported {
+		if name, _, _ := strings.Cut(entry, "="); shellsyntax.MentionsItem(name) {
+			entries = append(entries, entry)
+		}
+	}
+	return entries
 }
 
 // appendIfRequested sets a variable that the spec lists with an empty value.

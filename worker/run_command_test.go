@@ -179,3 +179,13 @@ func TestClassifyStartError(t *testing.T) {
 		})
 	}
 }
+
+func TestExportedVariableOverridesTheItem(t *testing.T) {
+	a := &attempt{}
+	a.unit, a.exported = &unit{}, []string{"MW_ITEM=own"}
+	a.spec.Env = map[string]string{"MW_ITEM": "7", "MW_ITEM_JSON": "7"}
+	env := environ([]string{"MW_ITEM_JSON=worker"}, a, "/scratch", time.Time{})
+	if got := lookupEnv(env, "MW_ITEM") + " " + lookupEnv(env, "MW_ITEM_JSON"); got != "own 7" {
+		t.Errorf("MW_ITEM and MW_ITEM_JSON = %q, want %q", got, "own 7")
+	}
+}

@@ -316,7 +316,7 @@ func TestChoosePartition(t *testing.T) {
 }
 
 func TestExported(t *testing.T) {
-	environ := []string{"A=1", "B=2", "MW_INDEX=3", "MW_TOKEN=t", "CUDA_VISIBLE_DEVICES=0", "SLURM_JOB_ID=9", "SLURM_ARRAY_TASK_ID=3"}
+	environ := []string{"A=1", "B=2", "MW_INDEX=3", "MW_ITEM=3", "MW_TOKEN=t", "CUDA_VISIBLE_DEVICES=0", "SLURM_JOB_ID=9", "SLURM_ARRAY_TASK_ID=3"}
 	for option, want := range map[string]string{
 		"--quiet":             "A=1 B=2 MW_TOKEN=t",
 		"--export=NONE":       "SLURM_EXPORT_ENV=NONE",

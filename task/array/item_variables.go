@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
+	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 )
 
 const fieldPrefix = "MW_FIELD_"
@@ -54,7 +55,11 @@ func checkFieldReferences(command string, env map[string]string) error {
 	}
 	for _, found := range fieldReference().FindAllStringSubmatch(command, -1) {
 		name := found[1] + found[2]
-		if _, ok := env[name]; !ok && !strings.Contains(strings.ReplaceAll(command, "{''", "{"), "${"+name+":-") {
+		if _, isSet := env[name]; isSet {
+			continue
+		}
+		isOptional := strings.Contains(strings.ReplaceAll(command, "{''", "{"), "${"+name+":-")
+		if !isOptional && !shellsyntax.Assigns(command, name) {
 			return fmt.Errorf("the command reads $%s, but the item has no such field; if the field is optional, write ${%[1]s:-}", name)
 		}
 	}

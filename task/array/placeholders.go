@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strconv"
@@ -36,7 +37,8 @@ import (
 // integer, and for a placeholder whose quoting it cannot determine.
 //
 // A command receives the element's number in MW_INDEX, and its value in MW_ITEM, MW_ITEM_JSON and, for each
-// field of an object, MW_FIELD_name. A handler without a payload receives the value as its payload.
+// field of an object, MW_FIELD_name, unless the spec sets such a variable itself. A handler without a payload
+// receives the value as its payload.
 func Fill(s task.Spec, position int, value json.RawMessage) (task.Spec, error) {
 	if s.Array == nil {
 		return s, nil
@@ -65,16 +67,16 @@ func Fill(s task.Spec, position int, value json.RawMessage) (task.Spec, error) {
 	if s.Shell, err = f.expandShell(s.Shell); err != nil {
 		return s, fmt.Errorf("array: element %s: %w", number, err)
 	}
-	addItemVariables(f.env, value, parts)
-	if err := checkFieldReferences(s.Shell, f.env); err != nil {
-		return s, fmt.Errorf("array: element %s: %w", number, err)
-	}
-	for name, text := range s.Env {
-		if _, isSet := f.env[name]; !isSet {
-			f.env[name] = text
+	env := make(map[string]string)
+	addItemVariables(env, value, parts)
+	maps.Copy(env, s.Env)
+	maps.Copy(env, f.env)
+	if len(s.EncryptedEnv) == 0 { // An encrypted environment may have any variable.
+		if err := checkFieldReferences(s.Shell, env); err != nil {
+			return s, fmt.Errorf("array: element %s: %w", number, err)
 		}
 	}
-	s.Env = f.env
+	s.Env = env
 	return s, nil
 }
 

@@ -145,3 +145,31 @@ func TestFillQuotesFieldsAndNumbers(t *testing.T) {
 		}
 	}
 }
+
+func TestOwnVariablesOverrideTheItem(t *testing.T) {
+	own := map[string]string{"MW_ITEM": "i", "MW_ITEM_JSON": "", "MW_FIELD_a": "x", "MW_FIELD_c": "y", "MW_INDEX": "9"}
+	spec := task.Spec{Shell: "echo $MW_FIELD_c", Env: own, Array: &task.Array{Count: 1}}
+	got, err := Fill(spec, 0, json.RawMessage(`{"a":1,"b":2}`))
+	want := map[string]string{"MW_ITEM": "i", "MW_ITEM_JSON": "", "MW_FIELD_a": "x", "MW_FIELD_b": "2", "MW_FIELD_c": "y", "MW_INDEX": "0"}
+	if diff := cmp.Diff(want, got.Env); err != nil || diff != "" {
+		t.Errorf("error = %v, environment:\n%s", err, diff)
+	}
+}
+
+func TestCommandMaySetAFieldVariable(t *testing.T) {
+	for line, isRejected := range map[string]bool{
+		`MW_FIELD_c=1; echo $MW_FIELD_c`:               false,
+		`env MW_FIELD_c=1 sh -c 'echo $MW_FIELD_c'`:    false,
+		`: ${MW_FIELD_c:=1}; echo $MW_FIELD_c`:         false,
+		`eval 'read MW_FIELD_c <f; ls $MW_FIELD_c'`:    false,
+		`for MW_FIELD_c in 1; do ls $MW_FIELD_c; done`: false,
+		`export c=$MW_FIELD_c`:                         true,
+		`echo $MW_FIELD_c=1`:                           true,
+		`MW_FIELD_cd=1; echo $MW_FIELD_c`:              true,
+	} {
+		_, err := Fill(task.Spec{Shell: line, Array: &task.Array{Count: 1}}, 0, json.RawMessage(`{"a":1}`))
+		if (err != nil) != isRejected {
+			t.Errorf("%s: error = %v, want rejection = %v", line, err, isRejected)
+		}
+	}
+}

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/mwqueue/mw/internal/policy/workflow"
+	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/values"
@@ -89,12 +91,26 @@ func SetArray(spec *task.Spec, shape task.Array, columns []string) (err error) {
 	case len(spec.Argv) > 0:
 		spec.Argv, err = values.FitArgv(spec.Argv, columns)
 	default:
-		spec.Shell, err = values.FitShell(spec.Shell, columns)
+		spec.Shell, err = FitShell(*spec, columns)
 	}
 	if err != nil {
 		return cmp.Or(typed.Validate(), err) // An unsupported shell explains more than a syntax error.
 	}
 	return spec.Validate()
+}
+
+// FitShell is like [values.FitShell], but an item variable that the task sets in its environment is no placeholder.
+func FitShell(spec task.Spec, columns []string) (string, error) {
+	line, err := values.FitShell(spec.Shell, columns)
+	if err != nil || !shellsyntax.MentionsItem(line) || len(shellsyntax.ItemVariables(line, spec.Env)) > 0 {
+		return line, err
+	}
+	// The item is appended if it would be appended to the same line with other variables.
+	renamed, err := values.FitShell(strings.ReplaceAll(spec.Shell, "MW_", "mw_"), columns)
+	if err == nil && strings.EqualFold(renamed, line+" {}") {
+		line += " {}"
+	}
+	return line, nil
 }
 
 // needsPositions reports whether a command, with any appended item, receives the fields of its item by position.

@@ -204,3 +204,16 @@ func TestObjectsByPositionNeedOneOrder(t *testing.T) {
 		}
 	}
 }
+
+func TestOwnVariableIsNoPlaceholder(t *testing.T) {
+	for line, want := range map[string]string{
+		"load $MW_ITEM":             "load $MW_ITEM {}",
+		"load $MW_ITEM {}":          "load $MW_ITEM {}",
+		"load $MW_ITEM $MW_FIELD_a": "load $MW_ITEM $MW_FIELD_a",
+	} {
+		got, err := FitShell(task.Spec{Shell: line, Env: map[string]string{"MW_ITEM": "own"}}, []string{""})
+		if got != want || err != nil {
+			t.Errorf("%s became %q, %v, want %q", line, got, err, want)
+		}
+	}
+}

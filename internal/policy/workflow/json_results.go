@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -27,8 +28,9 @@ func ItemsFor(spec task.Spec, result []byte) ([]json.RawMessage, error) {
 // parseLines replaces the lines that are JSON objects with those objects, if the command reads their fields.
 // A command that uses {} receives text, and its words in braces stay literal: see [LiteralFieldWarning].
 func parseLines(spec task.Spec, lines []json.RawMessage) []json.RawMessage {
-	command := append([]string{spec.Shell}, spec.Argv...)
-	readsVariables := slices.ContainsFunc(append(command, string(spec.Stdin)), func(text string) bool { return strings.Contains(text, "MW_FIELD_") })
+	command := strings.Join(append([]string{spec.Shell, string(spec.Stdin)}, spec.Argv...), " ")
+	isField := func(name string) bool { return strings.HasPrefix(name, "MW_FIELD_") }
+	readsVariables := slices.ContainsFunc(shellsyntax.ItemVariables(command, spec.Env), isField)
 	if !readsVariables && (ItemFields(spec)[0] == "" || usesWholeItem(spec)) {
 		return lines
 	}

@@ -247,3 +247,11 @@ func TestSameItemsIgnoresSpacing(t *testing.T) {
 		}
 	}
 }
+
+func TestOwnFieldVariableKeepsLinesAsText(t *testing.T) {
+	spec := task.Spec{Shell: "load $MW_FIELD_t {}", Env: map[string]string{"MW_FIELD_t": "own"}}
+	items, err := ItemsFor(spec, []byte(`{"t":1}`))
+	if want := `"{\"t\":1}"`; err != nil || string(items[0]) != want {
+		t.Errorf("got %s and %v, want %s", items, err, want)
+	}
+}

@@ -69,13 +69,34 @@ func ReadsArguments(script string) (reads bool) {
 		case *syntax.WordIter:
 			reads = reads || !n.InPos.IsValid()
 		case *syntax.CallExpr:
-			if len(n.Args) > 0 && slices.Contains([]string{"eval", "trap"}, n.Args[0].Lit()) {
+			if code, ok := evaluatedCode(n); ok {
+				reads = reads || ReadsArguments(code)
+			} else if len(n.Args) > 0 && slices.Contains([]string{"eval", "trap"}, n.Args[0].Lit()) {
 				reads = reads || positional().MatchString(script[n.Pos().Offset():min(int(n.End().Offset()), len(script))])
 			}
 		}
 		return !reads
 	})
 	return reads
+}
+
+// evaluatedCode returns the code that a node runs, if the node is a call of eval with one text in single quotes.
+func evaluatedCode(node syntax.Node) (_ string, ok bool) {
+	call, ok := node.(*syntax.CallExpr)
+	if !ok || len(call.Args) != 2 || call.Args[0].Lit() != "eval" {
+		return "", false
+	}
+	var code strings.Builder
+	for _, part := range call.Args[1].Parts {
+		if quoted, ok := part.(*syntax.SglQuoted); ok && !quoted.Dollar {
+			code.WriteString(quoted.Value)
+		} else if bare, ok := part.(*syntax.Lit); ok && bare.Value == `\'` {
+			code.WriteByte('\'')
+		} else {
+			return "", false
+		}
+	}
+	return code.String(), true
 }
 
 // IsEvaluator reports whether a program expands the variables in its arguments.
@@ -106,4 +127,12 @@ func MentionsItem(text string) bool {
 	return strings.Contains(text, "MW_") && itemVariable().MatchString(text)
 }
 
-var itemVariable = lazyregexp.New(`\bMW_(ITEM(_JSON)?\b|FIELD_)`)
+// ItemVariables returns the item variables that a command or script names, except those that the task sets in env.
+func ItemVariables(text string, env map[string]string) []string {
+	return slices.DeleteFunc(itemVariable().FindAllString(text, -1), func(name string) bool {
+		_, isOwn := env[name]
+		return isOwn
+	})
+}
+
+var itemVariable = lazyregexp.New(`\bMW_(ITEM(_JSON)?\b|FIELD_\w*)`)

@@ -39,6 +39,30 @@ func definitionsOf(file *syntax.File) *definitions {
 	return d
 }
 
+// assignment matches NAME=value, also as an argument of a program such as env, and ${NAME:=value}.
+var assignment = lazyregexp.New(`(?:^|[^$\w])(\w+):?=`)
+
+// Assigns reports whether the text of a line gives a variable a value.
+func Assigns(line, name string) (found bool) {
+	for _, match := range assignment().FindAllStringSubmatch(line, -1) {
+		if match[1] == name {
+			return true
+		}
+	}
+	file, err := parseAnyShell(line)
+	if err != nil {
+		return false
+	}
+	found = definitionsOf(file).variables[name]
+	syntax.Walk(file, func(node syntax.Node) bool {
+		if code, ok := evaluatedCode(node); ok {
+			found = found || Assigns(code, name)
+		}
+		return !found
+	})
+	return found
+}
+
 // mayAssign reports whether a line may change a variable, either itself or in code that it loads.
 func mayAssign(line, name string) bool {
 	file, err := parseAnyShell(line)

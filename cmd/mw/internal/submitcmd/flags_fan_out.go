@@ -10,7 +10,6 @@ import (
 	"github.com/mwqueue/mw/internal/policy/option"
 	"github.com/mwqueue/mw/internal/syntax/lazyregexp"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/values"
 	"github.com/urfave/cli/v2"
 )
 
@@ -51,7 +50,7 @@ func readFanOutStep(c *cli.Context, name string, spec *task.Spec) error {
 	case len(spec.Argv) > 0:
 		_, err = option.ParseArray(in, spec)
 	default:
-		if line, err := values.FitShell(spec.Shell, []string{""}); err != nil {
+		if line, err := option.FitShell(*spec, []string{""}); err != nil {
 			noteOnce("warning: step %s does not receive its item: %v", name, err)
 		} else {
 			spec.Shell = line + spec.Shell[len(strings.TrimRight(spec.Shell, " \t\r\n")):] // for workflow.TrimItem
