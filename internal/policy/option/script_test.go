@@ -12,6 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/policy/workflow"
 	"github.com/mwqueue/mw/internal/syntax/shellsyntax"
+	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -179,15 +180,18 @@ func TestOnlyAReferenceReplacesTheAppendedItem(t *testing.T) {
 func TestObjectsByPositionNeedOneOrder(t *testing.T) {
 	items := []json.RawMessage{[]byte(`{"a":1,"b":2}`), []byte(`{"b":2,"a":1}`)}
 	for text, isRejected := range map[string]bool{
-		`cp "$1" "$2"`:                      true,
-		`echo $2`:                           true,
-		`cp {}`:                             true,
-		"#!/bin/python3\nprint(sys.argv)":   true,
-		`cp {a} {b} | awk '{ print $1 }'`:   false,
-		"#!/bin/perl\n$ENV{MW_ITEM}, @ARGV": true,
-		`./copy`:                            false,
-		`cp $MW_FIELD_a $MW_FIELD_b`:        false,
-		"#!/bin/python3\nenv['MW_FIELD_a']": false,
+		`cp "$1" "$2"`:                              true,
+		`echo $2`:                                   true,
+		`cp {}`:                                     true,
+		"#!/bin/python3\nprint(sys.argv)":           true,
+		`cp {a} {b} | awk '{ print $1 }'`:           false,
+		"#!/bin/perl\n$ENV{MW_ITEM}, @ARGV":         true,
+		`grep -E '[0-9]{4}' f | awk '{ print $1 }'`: false,
+		`f() { echo "${1}"; }; f x`:                 false,
+		`echo 'a' "${2}"`:                           true,
+		`./copy`:                                    false,
+		`cp $MW_FIELD_a $MW_FIELD_b`:                false,
+		"#!/bin/python3\nenv['MW_FIELD_a']":         false,
 	} {
 		spec := task.Spec{Shell: text}
 		if err := ApplyScript(&spec, ScriptUse{IsScript: true, HasItems: true}); err != nil {
@@ -214,6 +218,32 @@ func TestOwnVariableIsNoPlaceholder(t *testing.T) {
 		got, err := FitShell(task.Spec{Shell: line, Env: map[string]string{"MW_ITEM": "own"}}, []string{""})
 		if got != want || err != nil {
 			t.Errorf("%s became %q, %v, want %q", line, got, err, want)
+		}
+	}
+}
+
+func TestShellThatIgnoresItsArgumentsAcceptsAnyObjects(t *testing.T) {
+	items := []json.RawMessage{[]byte(`{"a":1,"b":2}`), []byte(`{"c":2}`)}
+	file := func(text string, interpreter ...string) task.Spec {
+		return task.Spec{Argv: jobscript.Script{Name: "job", Interpreter: interpreter}.Argv(nil, "{}"), Stdin: task.Stdin(text)}
+	}
+	for _, tt := range []struct {
+		spec       task.Spec
+		isRejected bool
+	}{
+		{task.Spec{Argv: []string{"sh", "-c", "echo $MW_INDEX", "{}"}}, false},
+		{task.Spec{Argv: []string{"/bin/bash", "-ec", "echo $0", "name", "{}"}}, false},
+		{task.Spec{Argv: []string{"sh", "-c", "echo $0", "{}"}}, true},
+		{task.Spec{Argv: []string{"sh", "-c", "echo $2", "name", "{}"}}, true},
+		{task.Spec{Argv: []string{"sh", "-c", "echo {1}", "name"}}, true},
+		{task.Spec{Argv: []string{"python3", "-c", "pass", "{}"}}, true},
+		{file("echo $MW_INDEX", "/bin/sh"), false},
+		{file("echo $MW_INDEX", "/usr/bin/env", "bash"), false},
+		{file("echo $1", "bash"), true},
+		{file("pass", "python3"), true},
+	} {
+		if err := workflow.CheckItems(tt.spec, items); (err != nil) != tt.isRejected {
+			t.Errorf("%q with stdin %q: error = %v, want rejection = %v", tt.spec.Argv, tt.spec.Stdin, err, tt.isRejected)
 		}
 	}
 }

@@ -230,11 +230,42 @@ func ignoresArguments(spec task.Spec) bool {
 	return shellsyntax.MentionsItem(script) && !MentionsArguments(script)
 }
 
+const shellProgram = `(?:\S*/)?(?:sh|bash|dash|ash|ksh|ksh93|mksh|zsh)`
+
+var (
+	// shellWithCode matches the first two words of a command such as sh -c CODE.
+	shellWithCode = lazyregexp.New(`^` + shellProgram + ` -[a-z]*c$`)
+	// shellWithFile matches the end of the wrapper of "mw submit --script", without single quotes, if the script is for a shell.
+	shellWithFile = lazyregexp.New(`\nexec (?:(?:\S*/)?env )?` + shellProgram + `(?: -[a-z]+)* "\$f" "\$@"$`)
+	shellName     = lazyregexp.New(`\$\{?0`)
+)
+
+// withoutUnreadArguments returns a spec's Argv, without the arguments of shell code that never reads them.
+func withoutUnreadArguments(spec task.Spec) []string {
+	const name = 3 // the position of $0 in sh -c CODE NAME ARGUMENT…
+	argv := spec.Argv
+	if len(argv) <= name || !shellWithCode().MatchString(argv[0]+" "+argv[1]) {
+		return argv
+	}
+	code := argv[2]
+	if len(spec.Stdin) > 0 && shellWithFile().MatchString(strings.ReplaceAll(code, "'", "")) {
+		code = string(spec.Stdin)
+	}
+	switch {
+	case shellsyntax.ReadsArguments(code) || MentionsArguments(code):
+		return argv
+	case shellName().MatchString(code):
+		return argv[:name+1]
+	}
+	return argv[:name]
+}
+
 // UsesPositions reports whether a command may depend on the order of an object's fields.
 func UsesPositions(spec task.Spec) bool {
 	if ignoresArguments(spec) {
 		spec.Argv = nil
 	}
+	spec.Argv = withoutUnreadArguments(spec)
 	if before, script, isBound := strings.Cut(spec.Shell, BindItem); isBound && !shellsyntax.ReadsArguments(script) {
 		spec.Shell = before + script
 	}
