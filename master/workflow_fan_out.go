@@ -125,14 +125,18 @@ func (j jobRunner) readItems(ctx context.Context, spec task.Spec, source task.ID
 	} else if err != nil {
 		return itemList{}, err
 	}
+	var warning string
 	if needsList(spec, f.Spec) && isSingleValue(result) {
-		return fail("a fan-out needs a list, but the function returned a single value; return a list, such as list(result) for the keys of a dict")
+		if !isNumber(result) {
+			return fail("a fan-out needs a list, but the function returned a single value; return a list, such as list(result) for the keys of a dict")
+		}
+		warning = "the result of " + string(source) + " is a single number, so the only item is that number as a string; return a list"
 	}
 	items, err := workflow.ItemsFor(spec, result)
 	if err != nil {
 		return fail(err)
 	}
-	return itemList{items: items}, nil
+	return itemList{items: items, warning: warning}, nil
 }
 
 func cannotFanOut(source task.ID, why any) board.JobResult {
@@ -157,7 +161,7 @@ func (j jobRunner) itemsOfRetry(ctx context.Context, spec task.Spec, list itemLi
 		warning := fmt.Sprintf(format, repeated.ID, spec.Source(task.EachItem))
 		return itemList{items: old, oldSource: repeated.Spec.Source(task.EachItem), warning: warning}, nil
 	case workflow.SameItems(old, list.items):
-		return itemList{items: old}, nil // The runs are merged by element number.
+		return itemList{items: old, warning: list.warning}, nil // The runs are merged by element number.
 	}
 	list.isFresh = true // The items differ, or the order of the old elements is unknown.
 	if spec.StepOf == "" {
@@ -276,6 +280,12 @@ func needsList(fanOut, source task.Spec) bool {
 func isSingleValue(result []byte) bool {
 	text := bytes.TrimSpace(result)
 	return !bytes.HasPrefix(text, []byte("[")) && string(text) != "null" && json.Valid(text)
+}
+
+// isNumber reports whether a single JSON value is a number. Its text is a usable item: it may be a list of one line,
+// and it converts to types such as Decimal.
+func isNumber(value []byte) bool {
+	return json.Unmarshal(value, new(json.Number)) == nil && !bytes.Contains(value, []byte(`"`))
 }
 
 // maxFanOutBytes is the size of the largest result that a task can fan out over.

@@ -12,3 +12,11 @@ func TestOnlyOneJSONValueIsASingleValue(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAnUnquotedNumberIsANumber(t *testing.T) {
+	for value, want := range map[string]bool{"5\n": true, "-1.5e3": true, `"5"`: false, "true": false, "{}": false} {
+		if got := isNumber([]byte(value)); got != want {
+			t.Errorf("isNumber(%q) = %v, want %v", value, got, want)
+		}
+	}
+}

@@ -185,6 +185,14 @@ def test_fan_out_needs_a_list(anywhere, result):
         flow.submit()[fanned].result(PATIENCE)
 
 
+def test_fan_out_over_a_number_runs_once_with_a_warning(cluster):
+    flow = mw.Workflow()
+    step = flow.map(tasks.echo, flow.add(tasks.echo, 5).output)
+    fanned = flow.submit()[step]
+    assert fanned.result(PATIENCE) == ["5"]
+    assert "is a single number" in str(cluster.request("GET", f"/v1/tasks/{fanned.id}"))
+
+
 def test_skipped_fan_out_needs_no_list(cluster):
     flow = mw.Workflow()
     source = flow.add(tasks.echo.options(name="source"), "none")
