@@ -185,13 +185,16 @@ def test_a_module_with_models_needs_the_flag(mw_dev, tmp_path, monkeypatch):
         mw_dev.worker("unready", "-c1")
 
 
-def test_log_times_ignore_the_time_zone_of_the_project():
+@pytest.mark.parametrize("host", ["CST6", "America/Chicago"])
+@pytest.mark.parametrize("project", ["", "os.environ['TZ'] = 'JST-9'; time.tzset()"])
+def test_log_times_ignore_the_time_zone_of_the_project(host, project):
     """Django applies TIME_ZONE by setting TZ in the process."""
-    program = """
-import logging
+    program = f"""
+import logging, os, time
 from mwqueue._worker.settings import Settings, configure_logging
+{project}
 configure_logging(Settings([], "name", 1))
-print(logging.root.handlers[0].format(logging.makeLogRecord({"created": 0, "msecs": 0})))
+print(logging.root.handlers[0].format(logging.makeLogRecord(dict(created=0, msecs=0))))
 """
-    env = os.environ | {"PYTHONPATH": str(REPOSITORY / "python/src"), "TZ": "CST6"}
-    assert run(sys.executable, "-c", program, env=env).startswith("1970-01-01 00:00:00,000+0000 ")
+    env = os.environ | {"PYTHONPATH": str(REPOSITORY / "python/src"), "TZ": host}
+    assert run(sys.executable, "-c", program, env=env).startswith("1969-12-31 18:00:00,000 ")

@@ -2,9 +2,17 @@
 
 from __future__ import annotations
 
+import functools
 import logging
+import os
 import time
 from dataclasses import dataclass, field
+from datetime import datetime, tzinfo
+from zoneinfo import ZoneInfo
+
+# A worker's processes import this module before Django, which applies its TIME_ZONE by setting TZ.
+_HOST_TZ = os.environ.get("TZ")
+_HOST_OFFSET = datetime.now().astimezone().tzinfo
 
 
 @dataclass(frozen=True)
@@ -29,10 +37,29 @@ class Settings:
     has_task_token: bool = False  # MW_TOKEN is for the tasks, because the worker has MW_WORKER_TOKEN
 
 
+@functools.cache
+def _host_zone() -> tzinfo | None:
+    """Return the time zone in which the process started, or its offset at that time if the zone has no file."""
+    name = "/etc/localtime" if _HOST_TZ is None else _HOST_TZ.removeprefix(":")
+    try:
+        if not os.path.isabs(name):
+            return ZoneInfo(name)
+        with open(name, "rb") as file:
+            return ZoneInfo.from_file(file)
+    except (OSError, KeyError, ValueError):
+        return _HOST_OFFSET
+
+
+def _host_time(seconds: float | None) -> time.struct_time:
+    if seconds is None or os.environ.get("TZ") == _HOST_TZ:
+        return time.localtime(seconds)
+    return datetime.fromtimestamp(int(seconds), _host_zone()).timetuple()
+
+
 def configure_logging(settings: Settings) -> None:
-    """Log to stderr, unless logging is configured. Times are in UTC, because Django changes a child's time zone."""
-    formatter = logging.Formatter("%(asctime)s+0000 %(levelname)s %(name)s: %(message)s")
-    formatter.converter = time.gmtime
+    """Log to stderr, unless logging is configured. Times are in the host's time zone."""
+    formatter = logging.Formatter("%(asctime)s %(levelname)s %(name)s: %(message)s")
+    formatter.converter = _host_time
     handler = logging.StreamHandler()
     handler.setFormatter(formatter)
     logging.basicConfig(level=settings.log_level, handlers=[handler])
