@@ -53,7 +53,7 @@ func TestInteropUpgradeGuideOrderOfText(t *testing.T) {
 	upgraded.expect(positive, succeeds)
 	old.expect(small, succeeds, "loaded")
 	upgraded.expect(small, fails)
-	upgraded.expect(loadIf(`steps.count.result != "" && steps.count.result < "1000"`), succeeds)
+	upgraded.expect(loadIf(`steps.count.result == "" || steps.count.result < "1000"`), succeeds, "loaded")
 }
 
 func TestInteropUpgradeGuideObjectsByPosition(t *testing.T) {
