@@ -71,7 +71,7 @@ func subtree(m blob.Manifest, name string) blob.Manifest {
 
 // compareWithSource examines the worker's file at the source path of a [subtree]. The differs result is true
 // if that file exists, is not known to be the submitter's file, and lacks the uploaded content.
-// Only the entries that match a result of [commandText.pathsBelow] count.
+// Only the entries that the command names count; see [namedFiles].
 //
 // An unidentified file may be large and on a shared file system, and it never fails the task. Only its size is
 // therefore compared, unless readUnknown is set.
@@ -84,16 +84,37 @@ func compareWithSource(ctx context.Context, user *account.Account, entries blob.
 		}
 		relation = dirid.Compare(top.SourceID, dirid.OfFile(source))
 		read := relation == dirid.Other || readUnknown
-		differs = relation != dirid.Same && slices.ContainsFunc(entries, func(e blob.Entry) bool {
+		differs = relation != dirid.Same && slices.ContainsFunc(namedFiles(entries, named), func(e blob.Entry) bool {
 			below := strings.TrimPrefix(string(e.Path), string(top.Path))
-			if e.Blob == "" || !slices.ContainsFunc(named, func(pattern string) bool { return covers(pattern, below) }) {
-				return false
-			}
 			return user.Access(source+below, unix.R_OK) != nil || hasOtherContent(ctx, source+below, e.Blob, read)
 		})
 		return nil
 	})
 	return relation, differs
+}
+
+// namedFiles returns the files of a [subtree] that match a result of [commandText.pathsBelow]. If a pattern matches
+// nothing, the shell may still expand it to any file, as with $name or {a,b}, so all files are returned.
+func namedFiles(entries blob.Manifest, patterns []string) (files blob.Manifest) {
+	isNamed := make([]bool, len(entries))
+	for _, pattern := range patterns {
+		pattern = strings.ReplaceAll(pattern, "[!", "[^") // path.Match knows only this form
+		matched := false
+		for i, e := range entries {
+			if covers(pattern, strings.TrimPrefix(string(e.Path), string(entries[0].Path))) {
+				isNamed[i], matched = true, true
+			}
+		}
+		if !matched {
+			return namedFiles(entries, []string{"/"})
+		}
+	}
+	for i, e := range entries {
+		if isNamed[i] && e.Blob != "" {
+			files = append(files, e)
+		}
+	}
+	return files
 }
 
 // covers reports whether a shell pattern matches a file or a directory above it. Both start at the same root.

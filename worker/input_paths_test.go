@@ -101,14 +101,18 @@ func TestElementFailsOnlyIfANamedFileHasOtherContent(t *testing.T) {
 	}
 	check := func(when string) {
 		for line, want := range map[string]bool{
-			`grep -r x "$D"`:                  true,
-			`cat "$D"/other.csv`:              true,
-			`cat "$D"/*.csv`:                  true,
-			`cat "$D"/equal.txt $D/other.csv`: true,
-			`du "$D"/ > $(basename "$D").out`: true,
-			`cat "$D"/equal.txt`:              false,
-			`cat "$D"/*.txt`:                  false,
-			`cat $(basename "$D")/other.csv`:  false,
+			`grep -r x "$D"`:                       true,
+			`cat "$D"/other.csv`:                   true,
+			`cat "$D"/*.csv`:                       true,
+			`cat "$D"/equal.txt $D/other.csv`:      true,
+			`du "$D"/ > $(basename "$D").out`:      true,
+			`cat "$D"/{equal.txt,other.csv}`:       true,
+			`for f in a; do cat "$D"/$f.csv; done`: true,
+			`cat "$D"/[!e]*`:                       true,
+			`cat "$D"/[!o]*`:                       false,
+			`cat "$D"/equal.txt`:                   false,
+			`cat "$D"/*.txt`:                       false,
+			`cat $(basename "$D")/other.csv`:       false,
 		} {
 			if got := fails(t.Context(), line); got != want {
 				t.Errorf("%s: %s fails = %t, want %t", when, line, got, want)
