@@ -190,6 +190,9 @@ func TestObjectsByPositionNeedOneOrder(t *testing.T) {
 		`f() { echo "${1}"; }; f x`:                 false,
 		`echo 'a' "${2}"`:                           true,
 		`./copy`:                                    false,
+		`. ./copy.sh`:                               true,
+		`. ./env.sh; cp {a} {b}`:                    false,
+		`. ./env.sh; cp $MW_FIELD_a $MW_FIELD_b`:    false,
 		`cp $MW_FIELD_a $MW_FIELD_b`:                false,
 		"#!/bin/python3\nenv['MW_FIELD_a']":         false,
 	} {
@@ -236,6 +239,7 @@ func TestShellThatIgnoresItsArgumentsAcceptsAnyObjects(t *testing.T) {
 		{task.Spec{Argv: []string{"sh", "-c", "echo $0", "{}"}}, true},
 		{task.Spec{Argv: []string{"sh", "-c", "echo $2", "name", "{}"}}, true},
 		{task.Spec{Argv: []string{"sh", "-c", "echo {1}", "name"}}, true},
+		{task.Spec{Argv: []string{"sh", "-c", ". ./copy.sh", "name", "{}"}}, true},
 		{task.Spec{Argv: []string{"python3", "-c", "pass", "{}"}}, true},
 		{file("echo $MW_INDEX", "/bin/sh"), false},
 		{file("echo $MW_INDEX", "/usr/bin/env", "bash"), false},

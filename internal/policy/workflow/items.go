@@ -240,6 +240,11 @@ var (
 	shellName     = lazyregexp.New(`\$\{?0`)
 )
 
+// mayReadArguments reports whether shell code reads its arguments, or may leave that to a file that it sources.
+func mayReadArguments(code string) bool {
+	return shellsyntax.ReadsArguments(code) || shellsyntax.PassesArguments(code) && !shellsyntax.MentionsItem(code)
+}
+
 // withoutUnreadArguments returns a spec's Argv, without the arguments of shell code that never reads them.
 func withoutUnreadArguments(spec task.Spec) []string {
 	const name = 3 // the position of $0 in sh -c CODE NAME ARGUMENT…
@@ -252,7 +257,7 @@ func withoutUnreadArguments(spec task.Spec) []string {
 		code = string(spec.Stdin)
 	}
 	switch {
-	case shellsyntax.ReadsArguments(code) || MentionsArguments(code):
+	case mayReadArguments(code) || MentionsArguments(code):
 		return argv
 	case shellName().MatchString(code):
 		return argv[:name+1]
@@ -266,7 +271,7 @@ func UsesPositions(spec task.Spec) bool {
 		spec.Argv = nil
 	}
 	spec.Argv = withoutUnreadArguments(spec)
-	if before, script, isBound := strings.Cut(spec.Shell, BindItem); isBound && !shellsyntax.ReadsArguments(script) {
+	if before, script, isBound := strings.Cut(spec.Shell, BindItem); isBound && !mayReadArguments(script) {
 		spec.Shell = before + script
 	}
 	return slices.ContainsFunc(placeholderTexts(spec), positionPlaceholder().MatchString)

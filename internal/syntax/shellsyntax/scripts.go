@@ -80,6 +80,24 @@ func ReadsArguments(script string) (reads bool) {
 	return reads
 }
 
+// PassesArguments reports whether a script calls a builtin through which its arguments can be read without a
+// reference such as $1. A sourced file inherits them, and getopts parses them.
+func PassesArguments(script string) (passes bool) {
+	file, err := parseAnyShell(script)
+	if err != nil {
+		return false
+	}
+	syntax.Walk(file, func(node syntax.Node) bool {
+		if code, ok := evaluatedCode(node); ok {
+			passes = passes || PassesArguments(code)
+		} else if call, ok := node.(*syntax.CallExpr); ok && len(call.Args) > 0 {
+			passes = passes || slices.Contains([]string{".", "source", "getopts"}, call.Args[0].Lit())
+		}
+		return !passes
+	})
+	return passes
+}
+
 // evaluatedCode returns the code that a node runs, if the node is a call of eval with one text in single quotes.
 func evaluatedCode(node syntax.Node) (_ string, ok bool) {
 	call, ok := node.(*syntax.CallExpr)
