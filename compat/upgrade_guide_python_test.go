@@ -125,50 +125,6 @@ func TestInteropUpgradeGuideOutbox(t *testing.T) {
 	}
 }
 
-// alertingTasks has a task that starts an alert and then fails. The verb stands for the statement that starts it.
-const alertingTasks = `
-import asyncio, mwqueue as mw
-events, background = [], []
-
-async def alert():
-    while "next" not in events and background:
-        await asyncio.sleep(0)
-    events.append("alert")
-
-@mw.task
-async def fail():
-    %s
-    raise RuntimeError
-
-@mw.task
-async def next_task():
-    events.append("next")
-    await asyncio.gather(*background, return_exceptions=True)
-    return events
-`
-
-func TestInteropUpgradeGuideBackgroundTasks(t *testing.T) {
-	guideRow(t, "leaves asyncio tasks")
-	requireInterop(t)
-	t.Parallel()
-	const inBackground = "background.append(asyncio.create_task(alert()))"
-	for _, tt := range []struct {
-		name            string
-		newApp          func(*testing.T, map[string]string) pythonApp
-		statement, want string
-	}{
-		{"1.2.0 continues during the next task", releasedPythonApp, inBackground, "next alert"},
-		{"the failure cancels the alert", currentPythonApp, inBackground, "next"},
-		{"an awaited alert is sent", currentPythonApp, "await alert()", "alert next"},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			app := tt.newApp(t, map[string]string{"jobs.py": fmt.Sprintf(alertingTasks, tt.statement)})
-			app.startWorker()
-			app.expect(`import jobs; jobs.fail.submit().exception(60); print(*jobs.next_task.submit().result(60))`, tt.want)
-		})
-	}
-}
-
 // testedProject is a Django project whose task returns the name of the database that it has queried.
 var testedProject = map[string]string{
 	"settings.py": `DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "real.db", "TEST": {"NAME": "test.db"}}}`,

@@ -70,9 +70,6 @@ func isPermanentInputError(err error) bool {
 // inputFailure decides the outcome of an attempt whose inputs could not be provided. See
 // start_errors.go.
 func inputFailure(ctx context.Context, err error) (task.Attempt, error) {
-	if errors.Is(err, errOtherFile) && ctx.Err() == nil {
-		return startFailure(&startError{exitNotExecutable, err})
-	}
 	err = fmt.Errorf("download the inputs: %w", err)
 	_, isLocal := errors.AsType[*os.PathError](err)
 	switch cause := context.Cause(ctx); {
@@ -224,9 +221,8 @@ func (w *Worker) listInputs(ctx context.Context, a *attempt) (l fileList, err er
 	if l.entries, err = blob.NewManifest(l.entries); err != nil {
 		return l, err
 	}
-	warning, err := checkInputPaths(ctx, a, l.entries)
-	l.addWarning(warning)
-	return l, err
+	l.addWarning(checkInputPaths(ctx, a, l.entries))
+	return l, nil
 }
 
 // downloadStdin writes a stdin from the store to a file, and returns the path. The caller must

@@ -3,7 +3,6 @@ package worker
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path"
@@ -22,11 +21,11 @@ import (
 // An input from outside the submitter's directory is placed under its base name. A command that uses the
 // submitter's path instead reads the worker's file, which is the same file only on a shared file system.
 
-// errOtherFile reports that a command would read a file of the worker instead of its input.
-var errOtherFile = errors.New("this worker has different content at that path")
+const otherContentText = "this worker has different content at that path"
 
-// checkInputPaths returns a warning or an error if the command refers to an input by the submitter's path.
-func checkInputPaths(ctx context.Context, a *attempt, inputs blob.Manifest) (warning string, _ error) {
+// checkInputPaths returns a warning if the command refers to an input by the submitter's path. The task still runs,
+// because a program may use that path only as a label, or derive the name of the uploaded copy from it.
+func checkInputPaths(ctx context.Context, a *attempt, inputs blob.Manifest) (warning string) {
 	command := newCommandText(a.spec)
 	for _, e := range inputs {
 		source, name := string(e.Source), string(e.Path)
@@ -34,25 +33,20 @@ func checkInputPaths(ctx context.Context, a *attempt, inputs blob.Manifest) (war
 			continue
 		}
 		usesCopy := command.mentions(name) // The submitter's path may then be only a label or a destination.
-		relation, differs := dirid.Unknown, false
-		if a.spec.Image == "" && path.IsAbs(source) {
-			relation, differs = compareWithSource(ctx, a.runAs(), subtree(inputs, name), command.pathsBelow(source), usesCopy)
-		}
+		differs := a.spec.Image == "" && path.IsAbs(source) &&
+			differsFromSource(ctx, a.runAs(), subtree(inputs, name), command.pathsBelow(source), usesCopy)
 		problem := fmt.Sprintf("the command uses %.200q, but the uploaded copy is %.100q", source, name)
-		isValue := slices.Contains(a.spec.Inputs.ElementPaths, source)
-		if isValue {
+		if slices.Contains(a.spec.Inputs.ElementPaths, source) {
 			problem += " (write {/} instead of {})"
 		}
 		switch {
-		case differs && relation == dirid.Other && isValue && !usesCopy:
-			return "", fmt.Errorf("%s: %w", problem, errOtherFile)
 		case differs:
-			warning = fmt.Sprintf("%s: %v", problem, errOtherFile)
+			warning = problem + ": " + otherContentText
 		case !usesCopy:
 			warning = cmp.Or(warning, problem)
 		}
 	}
-	return warning, nil
+	return warning
 }
 
 // subtree returns a top-level entry of a manifest, followed by its contents.
@@ -69,20 +63,20 @@ func subtree(m blob.Manifest, name string) blob.Manifest {
 	return slices.Concat(m[top:top+1], m[first:end])
 }
 
-// compareWithSource examines the worker's file at the source path of a [subtree]. The differs result is true
+// differsFromSource examines the worker's file at the source path of a [subtree]. It returns true
 // if that file exists, is not known to be the submitter's file, and lacks the uploaded content.
 // Only the entries that the command names count; see [namedFiles].
 //
-// An unidentified file may be large and on a shared file system, and it never fails the task. Only its size is
-// therefore compared, unless readUnknown is set.
-func compareWithSource(ctx context.Context, user *account.Account, entries blob.Manifest, named []string, readUnknown bool) (relation dirid.Relation, differs bool) {
+// An unidentified file may be large and on a shared file system, so only its size is compared,
+// unless readUnknown is set.
+func differsFromSource(ctx context.Context, user *account.Account, entries blob.Manifest, named []string, readUnknown bool) (differs bool) {
 	top := entries[0]
 	source := string(top.Source)
 	_ = user.Do(func() error { // If this fails, the command cannot start either.
 		if user.Access(source, unix.R_OK) != nil {
 			return nil
 		}
-		relation = dirid.Compare(top.SourceID, dirid.OfFile(source))
+		relation := dirid.Compare(top.SourceID, dirid.OfFile(source))
 		read := relation == dirid.Other || readUnknown
 		differs = relation != dirid.Same && slices.ContainsFunc(namedFiles(entries, named), func(e blob.Entry) bool {
 			below := strings.TrimPrefix(string(e.Path), string(top.Path))
@@ -90,7 +84,7 @@ func compareWithSource(ctx context.Context, user *account.Account, entries blob.
 		})
 		return nil
 	})
-	return relation, differs
+	return differs
 }
 
 // namedFiles returns the files of a [subtree] that match a result of [commandText.pathsBelow]. If a pattern matches

@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -38,7 +37,7 @@ func TestCommandMentionsOnlyWholePaths(t *testing.T) {
 	}
 }
 
-func TestOnlyAnotherHostsDifferentFileFailsAnElement(t *testing.T) {
+func TestWarningSaysWhetherTheWorkersFileDiffers(t *testing.T) {
 	source := filepath.Join(t.TempDir(), "log")
 	if err := os.WriteFile(source, []byte("live"), 0o644); err != nil {
 		t.Fatal(err)
@@ -47,28 +46,24 @@ func TestOnlyAnotherHostsDifferentFileFailsAnElement(t *testing.T) {
 	isIdentifiable := dirid.Compare(here, elsewhere) == dirid.Other // false on FUSE, for example
 	tests := []struct {
 		name, id, uploaded string
-		differs, fails     bool
+		differs            bool
 	}{
-		{"changed after the upload", here, "old", false, false},
-		{"equal copy on another host", elsewhere, "live", false, false},
-		{"different file on another host", elsewhere, "mine", true, isIdentifiable},
-		{"unidentified file of another size", "", "other", true, false},
-		{"unidentified file, which is not read", "", "mine", false, false},
+		{"changed after the upload", here, "old", false},
+		{"equal copy on another host", elsewhere, "live", false},
+		{"different file on another host", elsewhere, "mine", isIdentifiable},
+		{"unidentified file of another size", "", "other", true},
+		{"unidentified file, which is not read", "", "mine", false},
 	}
 	for _, tt := range tests {
 		a := &attempt{spec: task.Spec{Argv: []string{"cat", source}, Inputs: &task.Inputs{ElementPaths: []string{source}}}}
 		inputs := blob.Manifest{{Path: "log", Blob: blob.Sum([]byte(tt.uploaded)), Source: blob.Name(source), SourceID: tt.id}}
-		text, err := checkInputPaths(t.Context(), a, inputs)
-		if err != nil {
-			text = err.Error()
-		}
-		if text == "" || errors.Is(err, errOtherFile) != tt.fails || strings.Contains(text, errOtherFile.Error()) != tt.differs {
-			t.Errorf("%s: message %q, error %v", tt.name, text, err)
+		if text := checkInputPaths(t.Context(), a, inputs); text == "" || strings.Contains(text, otherContentText) != tt.differs {
+			t.Errorf("%s: warning %q", tt.name, text)
 		}
 	}
 }
 
-func TestElementFailsOnlyIfANamedFileHasOtherContent(t *testing.T) {
+func TestOnlyNamedFilesAreCompared(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
@@ -94,10 +89,9 @@ func TestElementFailsOnlyIfANamedFileHasOtherContent(t *testing.T) {
 		e.Blob = blob.Sum([]byte(f.uploaded))
 		inputs = append(inputs, e)
 	}
-	fails := func(ctx context.Context, line string) bool {
+	differs := func(ctx context.Context, line string) bool {
 		spec := task.Spec{Shell: line, Env: map[string]string{"D": dir}, Inputs: &task.Inputs{ElementPaths: []string{dir}}}
-		_, err := checkInputPaths(ctx, &attempt{spec: spec}, inputs)
-		return errors.Is(err, errOtherFile)
+		return strings.Contains(checkInputPaths(ctx, &attempt{spec: spec}, inputs), otherContentText)
 	}
 	check := func(when string) {
 		for line, want := range map[string]bool{
@@ -114,8 +108,8 @@ func TestElementFailsOnlyIfANamedFileHasOtherContent(t *testing.T) {
 			`cat "$D"/*.txt`:                       false,
 			`cat $(basename "$D")/other.csv`:       false,
 		} {
-			if got := fails(t.Context(), line); got != want {
-				t.Errorf("%s: %s fails = %t, want %t", when, line, got, want)
+			if got := differs(t.Context(), line); got != want {
+				t.Errorf("%s: %s differs = %t, want %t", when, line, got, want)
 			}
 		}
 	}
@@ -125,7 +119,7 @@ func TestElementFailsOnlyIfANamedFileHasOtherContent(t *testing.T) {
 
 	stopped, cancel := context.WithCancel(t.Context())
 	cancel()
-	if fails(stopped, `cat "$D"/equal.txt`) {
+	if differs(stopped, `cat "$D"/equal.txt`) {
 		t.Error("an interrupted comparison counts as a difference")
 	}
 }

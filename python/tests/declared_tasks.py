@@ -436,6 +436,15 @@ undeclared_failure = mw.task(handler="undeclared_failure")(fail_beside)
 
 
 @mw.task
+async def fail_with_background_work(path: Path, seconds):
+    alerts.append(asyncio.create_task(anote(path, "alert", seconds)))
+    raise Declined(status=402)
+
+
+alerts = []
+
+
+@mw.task
 async def pause(seconds):
     await asyncio.sleep(seconds)
 

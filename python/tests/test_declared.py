@@ -324,6 +324,15 @@ def test_asyncio_tasks_end_with_their_attempt(worker, path, task):
     assert "thread" in effects(path)
 
 
+@on_one_worker
+@pytest.mark.parametrize(("seconds", "finishes"), [(0.05, True), (3600, False)])
+def test_background_work_of_an_undeclared_failure_finishes_or_gets_a_warning(path, seconds, finishes):
+    handle = tasks.fail_with_background_work.submit(path, seconds)
+    assert "declined" in str(handle.exception(PATIENCE))
+    assert effects(path) == ["alert"] * finishes
+    assert ("continue during the worker's next task" in handle.status().details["last"].get("warning", "")) != finishes
+
+
 @on_workers
 @pytest.mark.parametrize("task", [tasks.declared_with_a_pool, tasks.plain_with_a_pool], ids=lambda task: task.handler)
 def test_the_tasks_of_a_connection_pool_continue(task):

@@ -15,6 +15,7 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 _PATIENCE = 30.0  # how long cancelled tasks and their threads may delay the attempt's report
+_BACKGROUND_PATIENCE = 5.0  # how long the tasks that are not cancelled may delay it
 
 
 class AttemptTasks:
@@ -69,6 +70,15 @@ class AttemptTasks:
         threads = [future for future, step in self._threads.copy().items() if journal.is_unfinished(step)]
         if threads and not journal.is_stopping:
             await self._wait(set(map(asyncio.wrap_future, threads)), deadline)
+
+    async def let_others_finish(self) -> bool:
+        """Wait briefly for the function's other tasks, and report whether they have finished."""
+        deadline = time.monotonic() + _BACKGROUND_PATIENCE
+        while others := {task for task, step in self._steps.items() if not step and not task.done()}:
+            if (left := deadline - time.monotonic()) <= 0:
+                return False
+            await asyncio.wait(others, timeout=left)
+        return True
 
     def _is_own(self, journal: Journal, task: asyncio.Task[Any], step: Key | None) -> bool:
         return journal.is_unfinished(step) if step else task in self._callers

@@ -16,7 +16,7 @@ from .._base.errors import Cancelled, Permanent, Retry, Snooze
 from .._base.exception_groups import deciding_error, members, overruled_kind
 from .._base.http import Document
 from .._base.options import format_duration
-from .._base.warnings import attempt_warnings
+from .._base.warnings import attempt_warnings, log
 from .._context.attempt_tasks import AttemptTasks
 from .._context.job import Job, async_scopes, handlers, middlewares, running_job
 from .._context.journal import Exchange, block_on, running_step
@@ -30,6 +30,10 @@ from .._values.outcome import describe_exception
 
 _MAX_RESULT = 64 << 20
 _REOPEN_TIMEOUT = 5.0  # After a timeout, the next attempt repeats the failure, and reopens its steps then.
+_UNFINISHED_TASKS = (
+    "the function failed before its asyncio tasks had finished, so they continue during the worker's next task; "
+    "start them in an asyncio.TaskGroup, or cancel them"
+)
 
 
 class FailedWithResult(Exception):
@@ -134,7 +138,9 @@ class Attempt:
         finally:
             journal.is_closed = True
             # Later jobs may share the tasks of an undeclared function, such as those of a connection pool.
-            await self.tasks.end(journal, all_tasks=self._handler.is_durable or (has_failed and owns_loop))
+            await self.tasks.end(journal, all_tasks=self._handler.is_durable)
+            if has_failed and owns_loop and not await self.tasks.let_others_finish():
+                log("unfinished asyncio tasks", _UNFINISHED_TASKS)
             journal.is_closed = False  # A middleware can still run a step.
             if isinstance(journal, DeclaredJournal):
                 await drivers.arun(journal, children.watch_all_pending)

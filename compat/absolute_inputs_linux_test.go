@@ -9,8 +9,7 @@ import (
 	"github.com/mwqueue/mw/mwtest"
 )
 
-func TestInteropUpgradeGuideAbsoluteInputs(t *testing.T) {
-	guideRow(t, "receives absolute paths")
+func TestInteropAbsoluteInputKeepsItsResult(t *testing.T) {
 	requireInterop(t)
 	t.Parallel()
 	dir := t.TempDir()
@@ -39,8 +38,11 @@ func TestInteropUpgradeGuideAbsoluteInputs(t *testing.T) {
 	if out, err := each(old, "cat {}"); out != "old" || err != nil {
 		t.Errorf("1.2.0 returned %q, %v, want the worker's file and a success", out, err)
 	}
-	if out, err := each(upgraded, "cat {}"); out != "" || exitCode(err) <= 0 {
-		t.Errorf("the working tree returned %q, %v, want a failure without output", out, err)
+	if out, err := each(upgraded, "cat {}"); out != "old" || err != nil {
+		t.Errorf("the working tree returned %q, %v, want the result of 1.2.0", out, err)
+	}
+	if status := mw(t, upgraded, "status", "0"); !strings.Contains(status, "different content") {
+		t.Errorf("mw status has no warning about the worker's file:\n%s", status)
 	}
 	if out, err := each(upgraded, "cat {/}"); out != "uploaded" || err != nil {
 		t.Errorf("the changed command returned %q, %v, want the uploaded file", out, err)
