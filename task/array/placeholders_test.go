@@ -166,6 +166,7 @@ func TestCommandMaySetAFieldVariable(t *testing.T) {
 		`echo "MW_FIELD_c=$MW_FIELD_c"`:                true,
 		`run -e MW_FIELD_c="${MW_FIELD_c}"`:            true,
 		`export MW_FIELD_c=$MW_FIELD_c`:                true,
+		`MW_FIELD_c=${MW_FIELD_c-x}; echo $MW_FIELD_c`: false,
 		`export c=$MW_FIELD_c`:                         true,
 		`echo $MW_FIELD_c=1`:                           true,
 		`MW_FIELD_cd=1; echo $MW_FIELD_c`:              true,

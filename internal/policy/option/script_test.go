@@ -190,6 +190,8 @@ func TestObjectsByPositionNeedOneOrder(t *testing.T) {
 		`f() { echo "${1}"; }; f x`:                 false,
 		`echo 'a' "${2}"`:                           true,
 		`./copy`:                                    false,
+		`. ./env.sh; ./job $MW_INDEX`:               false,
+		`f() { getopts x o; }; f -x`:                false,
 		`. ./copy.sh`:                               true,
 		`. ./env.sh; cp {a} {b}`:                    false,
 		`. ./env.sh; cp $MW_FIELD_a $MW_FIELD_b`:    false,

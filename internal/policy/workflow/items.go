@@ -242,7 +242,8 @@ var (
 
 // mayReadArguments reports whether shell code reads its arguments, or may leave that to a file that it sources.
 func mayReadArguments(code string) bool {
-	return shellsyntax.ReadsArguments(code) || shellsyntax.PassesArguments(code) && !shellsyntax.MentionsItem(code)
+	usesVariables := shellsyntax.MentionsItem(code) || strings.Contains(code, "MW_INDEX")
+	return shellsyntax.ReadsArguments(code) || shellsyntax.PassesArguments(code) && !usesVariables
 }
 
 // withoutUnreadArguments returns a spec's Argv, without the arguments of shell code that never reads them.

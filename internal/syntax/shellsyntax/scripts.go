@@ -88,6 +88,9 @@ func PassesArguments(script string) (passes bool) {
 		return false
 	}
 	syntax.Walk(file, func(node syntax.Node) bool {
+		if _, isFunction := node.(*syntax.FuncDecl); isFunction {
+			return false // A function has its own arguments.
+		}
 		if code, ok := evaluatedCode(node); ok {
 			passes = passes || PassesArguments(code)
 		} else if call, ok := node.(*syntax.CallExpr); ok && len(call.Args) > 0 {

@@ -40,15 +40,15 @@ func definitionsOf(file *syntax.File) *definitions {
 }
 
 // assignment matches NAME=value, also as an argument of a program such as env, and ${NAME:=value}.
-// The second group is the variable that the value starts with, if any.
-var assignment = lazyregexp.New(`(?:^|[^$\w])(\w+):?=(?:["'\\]*\$\{?'*(\w+))?`)
+// If the value starts with a variable that has no default, the second or third group is its name.
+var assignment = lazyregexp.New(`(?:^|[^$\w])(\w+):?=(?:["'\\]*\$(?:(\w+)|\{'*(\w+)\}))?`)
 
 // Assigns reports whether the text of a line gives a variable a value. A line that only passes the variable on, as in
 // NAME=$NAME, does not.
 func Assigns(line, name string) (found bool) {
 	for _, match := range assignment().FindAllStringSubmatch(line, -1) {
 		if match[1] == name {
-			return match[2] != name
+			return match[2]+match[3] != name
 		}
 	}
 	file, err := parseAnyShell(line)
