@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/store/attempts"
 	"github.com/mwqueue/mw/internal/store/lookup"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/master/arrays"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
@@ -119,8 +119,8 @@ func (r reader) progress(ctx context.Context, id task.ID, spec task.Spec, names 
 		}
 		f.Counts = append([]byte{}, data...)
 	}
-	if has[attempts.WarningPath(id)] {
-		data, _, err := r.s.Get(ctx, attempts.WarningPath(id))
+	if has[taskstore.WarningPath(id)] {
+		data, _, err := r.s.Get(ctx, taskstore.WarningPath(id))
 		if err != nil {
 			return err
 		}

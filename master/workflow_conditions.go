@@ -50,7 +50,7 @@ func (j jobRunner) decide(ctx context.Context, id task.ID, spec task.Spec, store
 	data := jsonfields.KeepUnknown[task.Spec](stored.Bytes, spec.Encode())
 	ops := []coordinator.Op{coordinator.SetOp(task.Path(id), data, stored.Stat.Version)}
 	if warning != "" {
-		ops = append(ops, createOp(attempts.WarningPath(id), []byte(warning)))
+		ops = append(ops, createOp(taskstore.WarningPath(id), []byte(warning)))
 	}
 	if err = j.term.Write(ctx, ops...); isDefinite(err) {
 		return fail(err)
@@ -63,7 +63,7 @@ func (j jobRunner) conditionWarning(ctx context.Context, id task.ID, spec task.S
 	if !spec.IfMet {
 		return "", nil
 	}
-	data, _, err := j.s.Get(ctx, attempts.WarningPath(id))
+	data, _, err := j.s.Get(ctx, taskstore.WarningPath(id))
 	if errors.Is(err, coordinator.ErrNoNode) {
 		return "", nil
 	}

@@ -329,9 +329,9 @@ func (j jobRunner) storeArray(ctx context.Context, id task.ID, spec task.Spec, v
 		case err != nil:
 			return err
 		case earlier != "":
-			ops = append(ops, coordinator.SetOp(attempts.WarningPath(id), []byte(warning+"; "+earlier), coordinator.AnyVersion))
+			ops = append(ops, coordinator.SetOp(taskstore.WarningPath(id), []byte(warning+"; "+earlier), coordinator.AnyVersion))
 		default:
-			ops = append(ops, createOp(attempts.WarningPath(id), []byte(warning)))
+			ops = append(ops, createOp(taskstore.WarningPath(id), []byte(warning)))
 		}
 	}
 	return j.term.Write(ctx, ops...)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/internal/data/dependency"
 	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/store/taskstore"
 	"github.com/mwqueue/mw/internal/sys/gopool"
 	"github.com/mwqueue/mw/task"
 )
@@ -119,7 +120,7 @@ func (d dependencyReader) writeArray(ctx context.Context, a task.After, id task.
 // readConditionWarning sets a.ifWarning. A failed read does not prevent the start.
 func (a *attempt) readConditionWarning(ctx context.Context) {
 	if a.spec.IfMet && a.unit == nil {
-		data, _, _ := a.tasks.Get(ctx, attempts.WarningPath(a.task))
+		data, _, _ := a.tasks.Get(ctx, taskstore.WarningPath(a.task))
 		a.ifWarning = string(data)
 	}
 }

@@ -35,7 +35,7 @@ func TestTaskWithoutTokenKeepsTheRemovedOwnersAccount(t *testing.T) {
 		}
 		old := submit(task.Spec{})
 		time.Sleep(time.Second)
-		check(formerowner.Add(ctx, s, "bob", nil))
+		check(formerowner.Add(ctx, s, "bob", nil, new(task.Seq(1))))
 		for a, want := range map[*attempt]string{old: "bob", submit(task.Spec{HookOf: old.task}): "bob", submit(task.Spec{}): "bob#2"} {
 			got, err := new(userTable).holderOf(ctx, a)
 			if got != want || err != nil {

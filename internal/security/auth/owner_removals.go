@@ -2,12 +2,15 @@ package auth
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/formerowner"
 	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/task"
 )
 
 // readAllRemovals returns the removed predecessors of the owners of the given tokens, by name.
@@ -50,7 +53,13 @@ func (st Store) RecordRemoval(ctx context.Context, owner string, inUse ...seal.T
 	for _, r := range revoked {
 		ids = append(append(ids, r.ID), r.Inherits...)
 	}
-	if err := formerowner.Add(ctx, s, owner, ids); err != nil {
+	var nextTask *task.Seq
+	if data, stat, err := s.Get(ctx, task.TasksPath); err == nil {
+		nextTask = new(task.NextTaskSeq(data, stat.Cversion, stat.NumChildren))
+	} else if !errors.Is(err, coordinator.ErrNoNode) {
+		return fmt.Errorf("read the task counter: %w", err)
+	}
+	if err := formerowner.Add(ctx, s, owner, ids, nextTask); err != nil {
 		return err
 	}
 	return deleteRevocations(ctx, s, revoked)

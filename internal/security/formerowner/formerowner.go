@@ -118,9 +118,9 @@ func Names(ctx context.Context, s *coordinator.Session) (names []string, _ error
 	return names, nil
 }
 
-// Add records the removal of an owner who had the tokens with the given IDs. It is safe to repeat, because it does
-// nothing if the name's earlier records have all of these IDs.
-func Add(ctx context.Context, s *coordinator.Session, name string, tokens []string) error {
+// Add records the removal of an owner who had the tokens with the given IDs. nextTask is the number of the next task,
+// or nil. Add is safe to repeat, because it does nothing if the name's earlier records have all of these IDs.
+func Add(ctx context.Context, s *coordinator.Session, name string, tokens []string, nextTask *task.Seq) error {
 	earlier, err := Read(ctx, s, name, nil)
 	if err != nil {
 		return err
@@ -130,13 +130,7 @@ func Add(ctx context.Context, s *coordinator.Session, name string, tokens []stri
 	if len(earlier) > 0 && len(tokens) == 0 {
 		return nil
 	}
-	r := Record{Tokens: tokens}
-	if data, stat, err := s.Get(ctx, task.TasksPath); err == nil {
-		r.NextTask = new(task.NextTaskSeq(data, stat.Cversion, stat.NumChildren))
-	} else if !errors.Is(err, coordinator.ErrNoNode) {
-		return fmt.Errorf("read the task counter: %w", err)
-	}
-	data, _ := json.Marshal(r) // A record always encodes.
+	data, _ := json.Marshal(Record{Tokens: tokens, NextTask: nextTask}) // A record always encodes.
 	if _, err = s.Create(ctx, dir, nil, coordinator.Persistent); err == nil || errors.Is(err, coordinator.ErrNodeExists) {
 		_, err = s.Create(ctx, pathOf(name, len(earlier)+1), data, coordinator.Persistent)
 	}

@@ -1,4 +1,4 @@
-package attempts
+package taskstore
 
 import "github.com/mwqueue/mw/task"
 
