@@ -325,9 +325,11 @@ def test_asyncio_tasks_end_with_their_attempt(worker, path, task):
 
 
 @on_one_worker
-@pytest.mark.parametrize(("seconds", "finishes"), [(0.05, True), (3600, False)])
-def test_background_work_of_an_undeclared_failure_finishes_or_gets_a_warning(path, seconds, finishes):
-    handle = tasks.fail_with_background_work.submit(path, seconds)
+@pytest.mark.parametrize(
+    ("seconds", "timeout", "finishes"), [(0.05, None, True), (3600, None, False), (3600, 5, False)]
+)
+def test_background_work_of_an_undeclared_failure_finishes_or_gets_a_warning(path, seconds, timeout, finishes):
+    handle = tasks.fail_with_background_work.options(timeout=timeout).submit(path, seconds)
     assert "declined" in str(handle.exception(PATIENCE))
     assert effects(path) == ["alert"] * finishes
     assert ("continue during the worker's next task" in handle.status().details["last"].get("warning", "")) != finishes

@@ -71,9 +71,12 @@ class AttemptTasks:
         if threads and not journal.is_stopping:
             await self._wait(set(map(asyncio.wrap_future, threads)), deadline)
 
-    async def let_others_finish(self) -> bool:
-        """Wait briefly for the function's other tasks, and report whether they have finished."""
-        deadline = time.monotonic() + _BACKGROUND_PATIENCE
+    async def let_others_finish(self, time_left: float) -> bool:
+        """Wait briefly for the function's other tasks, and report whether they have finished.
+
+        The wait takes at most half of the job's remaining time, so that a timeout does not replace its outcome.
+        """
+        deadline = time.monotonic() + min(_BACKGROUND_PATIENCE, time_left / 2)
         while others := {task for task, step in self._steps.items() if not step and not task.done()}:
             if (left := deadline - time.monotonic()) <= 0:
                 return False

@@ -8,6 +8,7 @@ import contextlib
 import contextvars
 import inspect
 import json
+import math
 import time
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -32,7 +33,7 @@ _MAX_RESULT = 64 << 20
 _REOPEN_TIMEOUT = 5.0  # After a timeout, the next attempt repeats the failure, and reopens its steps then.
 _UNFINISHED_TASKS = (
     "the function failed before its asyncio tasks had finished, so they continue during the worker's next task; "
-    "start them in an asyncio.TaskGroup, or cancel them"
+    "unless later tasks share them, as with a connection pool, start them in an asyncio.TaskGroup"
 )
 
 
@@ -139,11 +140,16 @@ class Attempt:
             journal.is_closed = True
             # Later jobs may share the tasks of an undeclared function, such as those of a connection pool.
             await self.tasks.end(journal, all_tasks=self._handler.is_durable)
-            if has_failed and owns_loop and not await self.tasks.let_others_finish():
+            if has_failed and owns_loop and not await self.tasks.let_others_finish(self._time_left()):
                 log("unfinished asyncio tasks", _UNFINISHED_TASKS)
             journal.is_closed = False  # A middleware can still run a step.
             if isinstance(journal, DeclaredJournal):
                 await drivers.arun(journal, children.watch_all_pending)
+
+    def _time_left(self) -> float:
+        """Return the seconds until the worker stops the job because of its timeout or expiry."""
+        limit: float = self._job._job.get("stops_in", math.inf)
+        return limit - (time.perf_counter() - self._started)
 
     def _reopen(self, error: BaseException) -> list[concurrent.futures.Future[Document]]:
         return self._journal.reopen(error) if isinstance(self._journal, UndeclaredJournal) else []

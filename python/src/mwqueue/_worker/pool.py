@@ -285,14 +285,16 @@ class Pool:
                 if limits["expired"] <= 0:
                     self.stop(job.fields["id"], "expired")
                     continue
+            fields = {**job.fields, "worker": self._settings.name}
             if limits:
                 reason = min(limits, key=limits.__getitem__)
                 self._set_timer(job, limits[reason], self.stop, job.fields["id"], reason)
+                fields["stops_in"] = limits[reason]
             del self._queued[job.fields["id"]]
             job.child = child
             self._free_slots -= job.slots
             child.jobs.add(job)
-            child.process.send({**job.fields, "worker": self._settings.name})
+            child.process.send(fields)
             child.started_jobs += 1
             if child.started_jobs == self._settings.max_tasks_per_child:
                 self._replace(child)
