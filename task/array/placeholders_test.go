@@ -158,18 +158,19 @@ func TestOwnVariablesOverrideTheItem(t *testing.T) {
 
 func TestCommandMaySetAFieldVariable(t *testing.T) {
 	for line, isRejected := range map[string]bool{
-		`MW_FIELD_c=1; echo $MW_FIELD_c`:               false,
-		`env MW_FIELD_c=1 sh -c 'echo $MW_FIELD_c'`:    false,
-		`: ${MW_FIELD_c:=1}; echo $MW_FIELD_c`:         false,
-		`eval 'read MW_FIELD_c <f; ls $MW_FIELD_c'`:    false,
-		`for MW_FIELD_c in 1; do ls $MW_FIELD_c; done`: false,
-		`echo "MW_FIELD_c=$MW_FIELD_c"`:                true,
-		`run -e MW_FIELD_c="${MW_FIELD_c}"`:            true,
-		`export MW_FIELD_c=$MW_FIELD_c`:                true,
-		`MW_FIELD_c=${MW_FIELD_c-x}; echo $MW_FIELD_c`: false,
-		`export c=$MW_FIELD_c`:                         true,
-		`echo $MW_FIELD_c=1`:                           true,
-		`MW_FIELD_cd=1; echo $MW_FIELD_c`:              true,
+		`MW_FIELD_c=1; echo $MW_FIELD_c`:                false,
+		`env MW_FIELD_c=1 sh -c 'echo $MW_FIELD_c'`:     false,
+		`: ${MW_FIELD_c:=1}; echo $MW_FIELD_c`:          false,
+		`eval 'read MW_FIELD_c <f; ls $MW_FIELD_c'`:     false,
+		`for MW_FIELD_c in 1; do ls $MW_FIELD_c; done`:  false,
+		`echo "MW_FIELD_c=$MW_FIELD_c"`:                 true,
+		`run -e MW_FIELD_c="${MW_FIELD_c}"`:             true,
+		`export MW_FIELD_c=$MW_FIELD_c`:                 true,
+		`MW_FIELD_c=${MW_FIELD_c-x}; echo $MW_FIELD_c`:  false,
+		`MW_FIELD_c=${MW_FIELD_c%.csv}; ls $MW_FIELD_c`: true,
+		`export c=$MW_FIELD_c`:                          true,
+		`echo $MW_FIELD_c=1`:                            true,
+		`MW_FIELD_cd=1; echo $MW_FIELD_c`:               true,
 	} {
 		_, err := Fill(task.Spec{Shell: line, Array: &task.Array{Count: 1}}, 0, json.RawMessage(`{"a":1}`))
 		if (err != nil) != isRejected {

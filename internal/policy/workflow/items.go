@@ -242,7 +242,7 @@ var (
 
 // mayReadArguments reports whether shell code reads its arguments, or may leave that to a file that it sources.
 func mayReadArguments(code string) bool {
-	usesVariables := shellsyntax.MentionsItem(code) || strings.Contains(code, "MW_INDEX")
+	usesVariables := shellsyntax.MentionsItem(code) || slices.Contains(shellsyntax.Identifiers(code), "MW_INDEX")
 	return shellsyntax.ReadsArguments(code) || shellsyntax.PassesArguments(code) && !usesVariables
 }
 

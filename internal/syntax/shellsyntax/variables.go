@@ -41,7 +41,7 @@ func definitionsOf(file *syntax.File) *definitions {
 
 // assignment matches NAME=value, also as an argument of a program such as env, and ${NAME:=value}.
 // If the value starts with a variable that has no default, the second or third group is its name.
-var assignment = lazyregexp.New(`(?:^|[^$\w])(\w+):?=(?:["'\\]*\$(?:(\w+)|\{'*(\w+)\}))?`)
+var assignment = lazyregexp.New(`(?:^|[^$\w])(\w+):?=(?:["'\\]*\$(?:(\w+)|\{'*(\w+)(?:[}%#/^,?]|:[^-=+])))?`)
 
 // Assigns reports whether the text of a line gives a variable a value. A line that only passes the variable on, as in
 // NAME=$NAME, does not.
