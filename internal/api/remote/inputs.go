@@ -27,9 +27,8 @@ var errResultsTooLarge = fmt.Errorf("the results of the dependencies exceed a re
 
 // sharedInputs holds the inputs that the elements of a range share, so that one request reads them once.
 type sharedInputs struct {
-	payload  json.RawMessage
-	after    []api.DependencyResult
-	omission string // the warning about a result that is missing from after
+	payload json.RawMessage
+	after   []api.DependencyResult
 
 	counterparts map[int][]byte // by element number; nil without an element-wise dependency
 	counterpart  int            // that dependency's index in after
@@ -50,7 +49,7 @@ func (w *Worker) loadInputs(ctx context.Context, j *job, shared **sharedInputs, 
 		*shared, err = w.readSharedInputs(ctx, j, ahead)
 	}
 	if in := *shared; err == nil {
-		j.spec.Payload, j.after, j.omission = in.payload, in.after, in.omission
+		j.spec.Payload, j.after = in.payload, in.after
 		if j.elements != nil {
 			err = w.loadElement(ctx, j, in)
 		}
@@ -71,7 +70,7 @@ func (w *Worker) readSharedInputs(ctx context.Context, j *job, ahead int) (*shar
 		return nil, err
 	}
 	in := &sharedInputs{payload: payload, block: -1}
-	size := 0
+	size, omission := 0, ""
 	for _, a := range j.spec.After {
 		reader := w.dependencyReader()
 		spec, err := reader.ReadSpec(ctx, a.Task)
@@ -93,7 +92,7 @@ func (w *Worker) readSharedInputs(ctx context.Context, j *job, ahead int) (*shar
 		}
 		exists, err := w.readResult(ctx, reader, a, &r, blobstore.MaxValue-size)
 		if reader.CanOmit(ctx, &j.spec, a, err) || errors.Is(err, errResultsTooLarge) && reader.OnlyOrders(ctx, &j.spec, a) {
-			in.omission = cmp.Or(in.omission, dependency.OmissionWarning(a.Task, err))
+			omission = cmp.Or(omission, dependency.OmissionWarning(a.Task, err))
 			continue
 		}
 		if err != nil {
@@ -101,6 +100,11 @@ func (w *Worker) readSharedInputs(ctx context.Context, j *job, ahead int) (*shar
 		}
 		if exists {
 			in.after, size = append(in.after, r), size+resultSize(r)
+		}
+	}
+	if omission != "" {
+		if err := w.storeWarning(ctx, j, omission); err != nil {
+			return nil, err
 		}
 	}
 	return in, nil

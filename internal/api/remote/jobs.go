@@ -78,9 +78,8 @@ type job struct {
 	expires  time.Time // in server time; zero if the task does not expire
 	secrets  map[string]string
 
-	after    []api.DependencyResult // set by Worker.loadInputs
-	omission string                 // see sharedInputs
-	ended    *api.EndedTask         // set by Worker.loadInputs
+	after []api.DependencyResult // set by Worker.loadInputs
+	ended *api.EndedTask         // set by Worker.loadInputs
 }
 
 // newMask returns a masker for the job's secrets. The job does not keep it, because a masker can take

@@ -110,8 +110,10 @@ func (w *Worker) newRecord(ctx context.Context, j *job, in api.JobReport) (task.
 	mask := j.newMask()
 	r := task.Attempt{Outcome: task.Outcome(in.Outcome), Result: task.Tail(in.Result), Error: in.Error}
 	r.Warning = fmt.Sprintf("%.1000s", mask.Bytes([]byte(in.Warning)))
-	if j.omission != "" {
-		r.Warning = strings.TrimSuffix(j.omission+"; "+r.Warning, "; ")
+	if stored, err := w.storedWarning(ctx, j); err != nil {
+		return r, nil, err
+	} else if stored != "" {
+		r.Warning = strings.TrimSuffix(stored+"; "+r.Warning, "; ")
 	}
 	attempts.MaskRecord(mask, &r)
 	switch {

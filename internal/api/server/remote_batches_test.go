@@ -5,8 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io/fs"
 	"math/rand/v2"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -245,6 +248,38 @@ func TestLongRemoteDependenciesAndLargeValues(t *testing.T) {
 	for _, id := range []task.ID{workflow.ID, workflow.Tasks["next"].ID, workflow.Tasks["clean"].ID} {
 		w.ended(api.Job{Task: id}, "done")
 	}
+}
+
+func TestRemoteStepKeepsTheWarningOfItsCondition(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	w := f.register(`{"name":"r","handlers":["remote"],"ttl":"1h"}`)
+	f.expect(201, "", "alice", "POST /v1/workflows", `{"tasks":{"migrate":{"handler":"remote","if":"'1.2' < '1.2-1'"}}}`)
+	j := w.next()
+	w.report(j, `"outcome":"done"`)
+	w.ended(j, "done", "is true in text order")
+}
+
+func TestRemoteCleanupWithoutAResultHasAWarning(t *testing.T) {
+	t.Parallel()
+	store := t.TempDir()
+	f := newFixtureWithStore(t, store)
+	first := f.register(`{"name":"first","handlers":["load"],"ttl":"1h"}`)
+	f.expect(201, "", "alice", "POST /v1/workflows", `{"tasks":{"load":{"handler":"load"},"clean":{"handler":"clean","finally":true}}}`)
+	load := first.next()
+	first.report(load, `"outcome":"done","result":"`+strings.Repeat("x", 100_000)+`"`)
+	first.ended(load, "done")
+	must(0, filepath.WalkDir(store, func(name string, d fs.DirEntry, err error) error {
+		if err == nil && d.Type().IsRegular() && must(d.Info()).Size() > 50_000 { // the result, but not the store's identity
+			return os.Remove(name)
+		}
+		return err
+	}))
+
+	second := f.register(`{"name":"second","handlers":["clean"],"ttl":"1h"}`)
+	clean := second.next()
+	second.report(clean, `"outcome":"done"`)
+	second.ended(clean, "done", "ran without the result of task")
 }
 
 func TestLongRemoteLimitsWithoutStore(t *testing.T) {
